@@ -82,7 +82,7 @@ static void store_frames(struct recorder *self, const struct frame *frames, size
         labels[i] = next_labels(&camera->group, &frames[i]);
     const ssize_t together = count > 1 ? store_put_many(camera, frames, labels, count) : 0;
     size_t stored = (size_t)FFMAX(together, 0);
-    if (count > 1 && stored < count) /* an older store, or frames that exceed the pool's lateness */
+    if (count > 1 && stored < count) /* frames that exceed the pool's lateness */
         self->singly_until_ns = clock_monotonic_ns() + SINGLY_NS;
     if (together != 0) /* a bulk write returns no ETag */
         self->expected = (struct expectation){0};

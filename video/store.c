@@ -1,7 +1,6 @@
 #include "video/store.h"
 
 #include "cli/common/retry.h"
-#include "protocol/stored_type.h"
 
 #define ERROR_BYTES   640
 #define REORDERED_MAX 32             /* more than the B-frames in a row */
@@ -49,9 +48,7 @@ static bool explain(struct call *self, CURLcode code)
     const char *detail = json_string_value(json_object_get(problem, "detail"));
     (void)snprintf(self->error, sizeof(self->error), "the store responded with %ld: %s", status,
                    detail != NULL ? detail : "no details");
-    /* A new cluster refuses labels until all of its initial members are up. */
-    return status == 408 || status == 429 || status >= 500 ||
-           (status == 400 && strstr(self->error, STORED_TYPE_LEVEL_ERROR) != NULL);
+    return status == 408 || status == 429 || status >= 500;
 }
 
 static bool succeeded(const struct http_answer *answer, CURLcode code)

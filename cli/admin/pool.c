@@ -452,15 +452,10 @@ static int send_policy(const struct pool *self, const char *path, json_t **out)
 {
     struct http_answer answer = {0};
     char *body = cli_must(json_dumps(self->policy, JSON_COMPACT));
-    struct http_request request = {.method = self->partial ? "PATCH" : "PUT",
-                                   .path = path,
-                                   .what = self->prefix,
-                                   .repeatable = true,
-                                   .quiet = {self->partial ? 405 : 0}};
+    struct http_request request = {
+        .method = self->partial ? "PATCH" : "PUT", .path = path, .what = self->prefix, .repeatable = true};
     http_add_json(&self->common, &request, body);
     const int code = http_call(&self->common, &request, &answer);
-    if (self->partial && answer.status == 405)
-        cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or put the whole policy");
     *out = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
     free(body);
     http_answer_free(&answer);

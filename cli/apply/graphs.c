@@ -2,7 +2,6 @@
 #include "cli/apply/record.h"
 #include "cli/lambda/state_loss.h"
 #include "client/lambda/graph_check.h"
-#include "protocol/lambda/batches.h"
 #include "protocol/lambda/lambda_pins.h"
 
 static int parse(struct site *site, const struct site_entry *entry, struct graph **out)
@@ -45,7 +44,7 @@ static json_t *settings_of(const json_t *lambda)
 
 struct stage {
     json_t *manifest; /* of an upload that runs like it */
-    bool batches, keeps_backfill;
+    bool keeps_backfill;
 };
 
 /* Adds a change for each setting in which the running stage differs. */
@@ -73,8 +72,7 @@ static int plan_stage(struct site *site, struct site_entry *entry, const struct 
     (void)lambda_options_read(&options, lambda, NULL, 0);
     graph_stage_options(graph, vertex, &options);
     out->keeps_backfill = running != NULL && graph_check_same_backfill(entry->current, vertex);
-    out->batches = options.batch > 1;
-    /* A gateway of an earlier release does not know all options. */
+    /* A gateway of 0.7.0 does not know all options. */
     json_auto_t *all = cli_must(json_object());
     if (!lambda_options_write(&options, true, all) || json_object_update_existing(wanted, all) != 0 ||
         !lambda_options_write(&options, false, wanted))
@@ -100,17 +98,6 @@ static void focus_on_vertex(struct site *site, const struct site_entry *entry, s
     site_focus(site, entry, place);
 }
 
-/* If the token may not ask for the level, the store decides when it gets the graph. */
-static bool lacks_batch_origins(const struct site *site)
-{
-    struct http_request request = {.method = "GET", .path = "/v1/cluster", .repeatable = true, .quiet = {403}};
-    struct http_answer answer = {0};
-    json_auto_t *cluster =
-        http_call(&site->common, &request, &answer) == CLI_OK ? http_json(&site->common, &answer) : NULL;
-    http_answer_free(&answer);
-    return cluster != NULL && json_integer_value(json_object_get(cluster, "level")) < BATCH_SPLIT_LEVEL;
-}
-
 static int check_stages(struct site *site, struct site_entry *entry, const struct graph *graph,
                         const struct stage *stages)
 {
@@ -131,7 +118,6 @@ static int check_stages(struct site *site, struct site_entry *entry, const struc
         json_object_del(settings, "config");
         json_object_set_new(settings, "image", json_string(graph->vertices[i].lambda));
         json_object_set(entry->preview, graph->vertices[i].name, settings);
-        check.batching |= (uint64_t)stages[i].batches << i;
         const json_t *watches = json_object_get(response, "registrations");
         for (size_t k = 0; good && k < json_array_size(watches); k++) {
             const json_t *watch = json_array_get(watches, k);
@@ -139,7 +125,7 @@ static int check_stages(struct site *site, struct site_entry *entry, const struc
                                      site_text(watch, "pattern"));
         }
     }
-    if (good && (graph_check_batches(&check, graph) || !lacks_batch_origins(site)))
+    if (good)
         return CLI_OK;
     site_focus(site, entry, "");
     cli_complain(&site->common, "%s", check.error);

@@ -114,11 +114,10 @@ static int preview_once(struct site *self, size_t count, bool *refused)
                                   cli_must(json_pack("{s:s, s:s, s:O}", "kind", entry->section->kind, "name",
                                                      entry->name, "value", entry->preview)));
     site_focus(self, NULL, "");
-    const int code = call(self, &(struct http_request){.method = "POST", .path = "/v1/preview"}, body, true, &response);
+    const int code =
+        call(self, &(struct http_request){.method = "POST", .path = "/v1/preview"}, body, false, &response);
     if (code != CLI_OK)
         return code;
-    if (response == NULL)
-        return site_error(NULL, NULL, "this gateway is of an earlier release; upgrade the cluster to level 6");
     const json_t *position = json_object_get(response, "refused");
     json_int_t index = 0;
     size_t pool = 0;

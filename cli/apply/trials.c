@@ -18,8 +18,8 @@ static struct {
     atomic_bool runs;
 } renewer = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-/* With `status`, it retries and reports a failure other than 409. Without, it tries once in silence. */
-static int announce(const struct site *site, const struct site_entry *entry, const char *step, long *status)
+/* With `insists`, it retries and reports a failure. Without, it tries once in silence. */
+static int announce(const struct site *site, const struct site_entry *entry, const char *step, bool insists)
 {
     struct bytes path = {0};
     struct http_answer answer = {0};
@@ -28,14 +28,11 @@ static int announce(const struct site *site, const struct site_entry *entry, con
     cli_query(&path, "upload", entry->trial->upload.id);
     cli_query(&path, "step", step);
     cli_query(&path, "content_type", site_text(entry->wanted, "content_type"));
-    struct http_request request = {
-        .method = "PUT", .path = cli_text(&path), .body = "", .repeatable = true, .quiet = {409}};
-    if (status != NULL) {
+    struct http_request request = {.method = "PUT", .path = cli_text(&path), .body = "", .repeatable = true};
+    if (insists)
         code = http_call(&site->common, &request, &answer);
-        *status = answer.status;
-    } else {
+    else
         (void)http_attempt(&site->common, &request, RENEW_MS, &answer);
-    }
     http_answer_free(&answer);
     bytes_free(&path);
     return code;
@@ -55,17 +52,12 @@ static void *renew(void *arg)
             const struct site_entry *entry = &site->entries[i];
             pthread_mutex_lock(&renewer.lock);
             if (is_announced(entry))
-                (void)announce(site, entry, entry->trial->is_trying ? "try" : "hold", NULL);
+                (void)announce(site, entry, entry->trial->is_trying ? "try" : "hold", false);
             pthread_mutex_unlock(&renewer.lock);
         }
     }
     curl_easy_cleanup(http_swap_handle(NULL));
     return NULL;
-}
-
-static void warn_untried(const char *why)
-{
-    (void)site_error(NULL, NULL, "warning: its lambdas cannot try it before it is stored, because %s", why);
 }
 
 static int upload(struct site *site, struct site_entry *entry)
@@ -77,16 +69,17 @@ static int upload(struct site *site, struct site_entry *entry)
         .method = "POST", .path = cli_text(&path), .body = "", .repeatable = true, .quiet = {413}};
     int code = http_call(&site->common, &request, &answer);
     const bool is_volatile = answer.status == 413;
-    if (is_volatile) { /* an earlier gateway does not know the parameter */
+    if (is_volatile) { /* such a pool takes an upload only for a trial */
         http_answer_free(&answer);
         answer = (struct http_answer){0};
         cli_query(&path, "trial", "true");
         request = (struct http_request){
-            .method = "POST", .path = cli_text(&path), .body = "", .repeatable = true, .quiet = {400, 413}};
+            .method = "POST", .path = cli_text(&path), .body = "", .repeatable = true, .quiet = {413}};
         code = http_call(&site->common, &request, &answer);
     }
-    if (is_volatile && (answer.status == 400 || answer.status == 413)) {
-        warn_untried("the cluster is below level 7, or its pool stores nothing");
+    if (is_volatile && answer.status == 413) {
+        (void)site_error(NULL, NULL,
+                         "warning: its lambdas cannot try it before it is stored, because its pool stores nothing");
         code = CLI_OK;
     } else if (code == CLI_OK) {
         json_auto_t *state = http_json(&site->common, &answer);
@@ -106,21 +99,15 @@ static int announce_all(struct site *site, bool deferred, bool tries)
     int code = CLI_OK;
     for (struct site_entry *entry = site->entries; code == CLI_OK && entry < site->entries + site->count; entry++) {
         struct site_trial *trial = entry->trial;
-        long status = 0;
         if (trial == NULL || trial->upload.id[0] == '\0' || trial->is_deferred != deferred ||
             trial->is_announced != tries)
             continue;
         site_focus(site, entry, "");
-        code = announce(site, entry, tries ? "try" : "hold", &status);
+        code = announce(site, entry, tries ? "try" : "hold", true);
         pthread_mutex_lock(&renewer.lock);
-        trial->is_announced = code == CLI_OK && status != 409;
+        trial->is_announced = code == CLI_OK;
         trial->is_trying = tries;
         pthread_mutex_unlock(&renewer.lock);
-        if (status == 409) {
-            warn_untried("the cluster is below level 7");
-            trial->is_deferred = false;
-            code = CLI_OK;
-        }
     }
     return code;
 }
@@ -241,7 +228,7 @@ void trials_end(const struct site *site, const struct site_entry *entry, bool is
         return;
     pthread_mutex_lock(&renewer.lock);
     if (entry->trial->is_announced && !is_down)
-        (void)announce(site, entry, "end", NULL);
+        (void)announce(site, entry, "end", false);
     entry->trial->is_announced = false;
     pthread_mutex_unlock(&renewer.lock);
     remote_upload_abort(&remote, entry->name, &entry->trial->upload); /* refused if a large version has its chunks */

@@ -196,9 +196,6 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
         json_auto_t *omitted = backup_lambdas_omitted(&self->lambdas);
         for (size_t i = 0; i < json_array_size(omitted); i++)
             cli_complain(&self->common, "the backup lacks %s", json_string_value(json_array_get(omitted, i)));
-        if (!self->no_history && backup_time(self->begin, "cut_ns") != 0 && !backup_has_notes(self->begin))
-            cli_complain(&self->common,
-                         "below cluster level 5, pools with retention are backed up without their older versions");
     }
     if (block->kind == BACKUP_NOTE)
         json_array_append_new(self->held_notes, json_loadb((const char *)body, block->body_size, 0, &error));

@@ -151,15 +151,10 @@ static int send_step(struct restore *self, const char *step, uint64_t until_ns, 
                                  final ? "true" : "false"));
     cli_query(&path, "backup", self->run);
     cli_query(&path, name, id[0] != '\0' ? id : NULL);
-    struct http_request request = {.method = "POST",
-                                   .path = cli_text(&path),
-                                   .repeatable = true,
-                                   .silence_s = SILENCE_SECONDS,
-                                   .quiet = {400, 409}};
+    struct http_request request = {
+        .method = "POST", .path = cli_text(&path), .repeatable = true, .silence_s = SILENCE_SECONDS, .quiet = {409}};
     int code = http_call(&self->common, &request, &answer);
-    if (answer.status == 400) {
-        cli_complain(&self->common, "the gateway refuses the restore: %s", cli_text(&answer.body));
-    } else if (answer.status == 409) {
+    if (answer.status == 409) {
         /* The overdue windows of an earlier run may have written. */
         self->finishing = json_array_size(self->begins) == 0 && call_deferral(self, "GET", NULL, NULL) == 200;
         self->only_lambdas = self->finishing;
@@ -201,15 +196,12 @@ static int send_block(void *arg, const struct backup_block *block, const struct 
     struct restore *self = arg;
     struct http_answer answer = {0};
     struct bytes path = {0}, whole = {0};
-    const bool has_orders = self->site.level >= RESTORED_ORDER_LEVEL;
-    if (block->kind == BACKUP_NOTE && !has_orders)
-        return CLI_OK;
     cli_must_status(bytes_reserve(&whole, sizeof(*block) + body->size));
     cli_must_status(bytes_append(&whole, block, sizeof(*block)));
     cli_must_status(bytes_append(&whole, body->data, body->size));
     cli_must_status(bytes_printf(&path, "/v1/restore?cut=%llu", (unsigned long long)cut));
     cli_query(&path, "backup", self->run);
-    cli_query(&path, "all_keys", self->chain.all_keys && has_orders ? "true" : NULL);
+    cli_query(&path, "all_keys", self->chain.all_keys ? "true" : NULL);
     struct http_request request = {.method = "POST",
                                    .path = cli_text(&path),
                                    .what = self->chain.file.path,
@@ -265,7 +257,7 @@ static int clear_pool(const struct restore *self, const char *pool)
 static int begin_site(struct restore *self, const json_t *begins)
 {
     int code = restore_site_begin(&self->site, begins);
-    self->chain.drops_held = !restore_site_takes_held(&self->site);
+    self->chain.drops_held = self->site.hold_count == 0;
     return code;
 }
 
@@ -346,11 +338,8 @@ static int take_note(struct restore *self, const json_t *note)
                           backup_text(note, "prefix"));
     if (self->chain.file.block.kind == BACKUP_KEYS && !self->finishing)
         return restore_keys_take(&self->keys);
-    if (backup_note_is(note, VANISHED_NOTE) && !self->finishing) {
-        if (self->site.level < RESTORED_LOSSES_LEVEL)
-            restore_site_omit(&self->site, "the record of keys that retention had removed: it needs cluster level 7");
+    if (backup_note_is(note, VANISHED_NOTE) && !self->finishing)
         return send_block(self, &self->chain.file.block, &self->chain.file.body, 0);
-    }
     if (!backup_note_is(note, "replaced") || self->known || self->finishing)
         return CLI_OK;
     if (pool[0] != '\0') {

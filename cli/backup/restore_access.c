@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "cli/backup/restore_site.h"
-#include "protocol/retained.h"
 
 /* --- Tokens --- */
 
@@ -65,9 +64,7 @@ static void name_token(const json_t *token)
 int restore_tokens(struct restore_site *self, const json_t *begins, size_t *count)
 {
     json_auto_t *pending = tokens_by_id(restore_last(begins));
-    const char *why = self->no_tokens                ? "--no-tokens"
-                      : self->level < RETAINED_LEVEL ? "they need cluster level 5"
-                                                     : NULL;
+    const char *why = self->no_tokens ? "--no-tokens" : NULL;
     const json_t *tokens = backup_site_list(restore_last(begins), "tokens");
     if (json_integer_value(tokens) > 0)
         restore_site_omit(self, "%lld stored token%s: the backup was made without them", json_integer_value(tokens),
@@ -116,7 +113,7 @@ static const char *mirror_obstacle(const struct restore_site *self, const json_t
         return "the backup was made without mirrors";
     if (json_object_get(mirror, "url") == NULL)
         return "adding it had not finished";
-    return self->no_mirrors ? "--no-mirrors" : self->level < RETAINED_LEVEL ? "it needs cluster level 5" : NULL;
+    return self->no_mirrors ? "--no-mirrors" : NULL;
 }
 
 static bool is_running(const struct restore_site *self, const char *name)

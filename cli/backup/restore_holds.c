@@ -30,13 +30,13 @@ static bool names(const json_t *begin, const json_t *hold)
 }
 
 /* If a hold was made after the backup, retention had not passed its time before the backup. */
-static bool has_versions(const struct restore_site *self, const json_t *begin, const json_t *hold)
+static bool has_versions(const json_t *begin, const json_t *hold)
 {
     const uint64_t time = backup_time(hold, "at_ns");
     if (time >= backup_time(begin, "at_ns"))
         return true;
     if (backup_site_find(covered_by(begin), "at_ns", hold) != NULL)
-        return self->level >= RETAINED_LEVEL;
+        return true;
     return time >= backup_time(begin, "cut_ns") && (covered_by(begin) != NULL || !backup_has_notes(begin));
 }
 
@@ -54,8 +54,8 @@ static const char *obstacle(const struct restore_site *self, const json_t *begin
     if (backup_time(hold, "at_ns") > restored_time(self, begins))
         return "it is later than the restored time";
     for (size_t i = 0; i < json_array_size(begins); i++)
-        if (!has_versions(self, json_array_get(begins, i), hold))
-            return self->level < RETAINED_LEVEL ? "it needs cluster level 5" : "the backup lacks versions of its time";
+        if (!has_versions(json_array_get(begins, i), hold))
+            return "the backup lacks versions of its time";
     return NULL;
 }
 
@@ -144,7 +144,7 @@ static bool report_loss(struct restore_site *self, const char *prefix, const jso
 int restore_holds_check(struct restore_site *self, const json_t *begins)
 {
     json_auto_t *cluster = NULL;
-    int code = restore_site_takes_held(self) ? http_get_json(self->common, "/v1/cluster", NULL, &cluster) : CLI_OK;
+    int code = self->hold_count > 0 ? http_get_json(self->common, "/v1/cluster", NULL, &cluster) : CLI_OK;
     const json_t *shards = json_object_get(cluster, "shards");
     for (size_t i = 0; i < json_array_size(shards); i++) {
         const char *pool = backup_text(json_array_get(shards, i), "pool");

@@ -8,7 +8,7 @@
 
 #define POLL_NS (50 * NS_PER_MS)
 
-/* A node of an earlier release does not say, and neither does a shard in which nothing was restored. */
+/* A shard in which nothing was restored does not say. */
 static bool has_applied(const json_t *shard, uint64_t map_epoch)
 {
     const json_t *replicas = json_object_get(shard, "replicas");

@@ -6,7 +6,6 @@
 
 #include "cli/common/http.h"
 #include "protocol/map/quota.h"
-#include "protocol/retained.h"
 
 long restore_site_call(const struct restore_site *self, struct restore_call call)
 {
@@ -85,7 +84,7 @@ static bool is_from_backups(const json_t *quota, const json_t *begins)
 static int lift_quotas(const struct restore_site *self, const json_t *begins)
 {
     json_auto_t *here = NULL;
-    if (self->level < QUOTA_LEVEL || backup_site_list(restore_last(begins), "quotas") == NULL)
+    if (backup_site_list(restore_last(begins), "quotas") == NULL)
         return CLI_OK;
     int code = http_get_json(self->common, "/v1/quotas", "the quotas", &here);
     for (size_t i = 0; code == CLI_OK && i < json_array_size(json_object_get(here, "quotas")); i++) {
@@ -102,10 +101,6 @@ static int restore_quota(struct restore_site *self, const json_t *quota, size_t 
 {
     const char *prefix = backup_text(quota, "prefix");
     json_auto_t *limits = limits_of(quota);
-    if (self->level < QUOTA_LEVEL) {
-        restore_site_omit(self, "the quota of %s: it needs cluster level 4", prefix);
-        return CLI_OK;
-    }
     const long status = restore_site_call(
         self, (struct restore_call){.method = "GET", .route = "/v1/quotas/", .name = prefix, .quiet = {404}});
     if (status == 200) {
@@ -126,17 +121,8 @@ static int restore_quota(struct restore_site *self, const json_t *quota, size_t 
 
 int restore_site_begin(struct restore_site *self, const json_t *begins)
 {
-    json_auto_t *cluster = NULL;
-    int code = http_get_json(self->common, "/v1/cluster", NULL, &cluster);
-    self->level = json_integer_value(json_object_get(cluster, "level"));
-    if (code == CLI_OK)
-        code = restore_holds(self, begins);
+    const int code = restore_holds(self, begins);
     return code == CLI_OK ? lift_quotas(self, begins) : code;
-}
-
-bool restore_site_takes_held(const struct restore_site *self)
-{
-    return self->hold_count > 0 && self->level >= RETAINED_LEVEL;
 }
 
 int restore_site_finish(struct restore_site *self, const json_t *begins)

@@ -11,7 +11,6 @@ struct restore_site {
     uint64_t at; /* 0: the latest backup */
     bool no_holds, no_tokens, no_mirrors, no_inputs;
 
-    json_int_t level;     /* of the cluster */
     json_t *holds;        /* by name: true, or why it is left out */
     size_t hold_count;    /* of those that are placed */
     json_t *left_out;     /* lines, as keys */
@@ -21,8 +20,6 @@ struct restore_site {
 
 /* Before the versions, once the pools exist: places the holds, and lifts the quotas of an earlier run. */
 int restore_site_begin(struct restore_site *self, const json_t *begins);
-/* Can the cluster take the versions that only holds keep, and does it need them? */
-bool restore_site_takes_held(const struct restore_site *self);
 /* After the versions. It continues after a failure. */
 int restore_site_finish(struct restore_site *self, const json_t *begins);
 void restore_site_omit(struct restore_site *self, const char *format, ...) __attribute__((format(printf, 2, 3)));

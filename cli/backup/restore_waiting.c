@@ -88,7 +88,6 @@ static void add_parked_origin(json_t *list, const json_t *event, json_int_t park
 /* The two numbers of each struct parked_origin. */
 static json_t *parked_origins(struct restore_site *site, const struct backup_lambdas *backup)
 {
-    json_auto_t *cluster = NULL;
     json_t *list = cli_must(json_array()), *each;
     const char *name;
     json_object_foreach(backup->parked, name, each)
@@ -96,9 +95,6 @@ static json_t *parked_origins(struct restore_site *site, const struct backup_lam
         json_auto_t *note = json_loads(json_string_value(each), 0, NULL);
         add_parked_origin(list, note, number_of(note, PARKED_SINCE));
     }
-    if (json_array_size(list) > 0 && http_get_json(site->common, "/v1/cluster", NULL, &cluster) == CLI_OK &&
-        number_of(cluster, "level") < PARKED_ORIGINS_LEVEL)
-        json_array_clear(list);
     if (json_array_size(list) > 2 * (size_t)PARKED_ORIGINS_MAX)
         restore_site_omit(site, "the order of parked events beyond %u; their replays can displace newer results",
                           PARKED_ORIGINS_MAX);

@@ -63,7 +63,7 @@ static bool is_settled(const json_t *cluster)
         if (is_missing(node))
             return false;
     }
-    return number_at(cluster, "level") >= BENCH_LEVEL;
+    return cluster != NULL;
 }
 
 static void describe(struct bench *self, const json_t *cluster)
@@ -132,9 +132,6 @@ int bench_connect(struct bench *self)
         /* The caller ends the process by that signal. */
     } else if (cluster == NULL) {
         code = report_unreachable(self);
-    } else if (number_at(cluster, "level") < BENCH_LEVEL) {
-        cli_complain(&self->common, "the benchmark needs cluster level %u, but the level is %u; upgrade all nodes",
-                     BENCH_LEVEL, (unsigned)number_at(cluster, "level"));
     } else {
         describe(self, cluster);
         code = CLI_OK;

@@ -125,7 +125,7 @@ static void note_results(const struct bytes *body, struct put *const *puts, size
     }
 }
 
-/* The gateway names the put that it refuses. Otherwise it is of an earlier release, or the request was too large. */
+/* The gateway names the put that it refuses. Otherwise a proxy refused the request, or it was too large. */
 static void note_refusal(const char *error, struct put *const *puts, size_t count)
 {
     static const char start[] = "puts[";

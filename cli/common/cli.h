@@ -44,9 +44,7 @@ enum cli_exit {
     "With --clock event, TIME is an event time (object time): each object is read at the version with the highest "    \
     "event time up to TIME. The result is final once the pool's lateness has passed; see sluice pool set "             \
     "--lateness.\n"
-#define CLI_AT_CLOCK_DOC                                                                                               \
-    "Clock of --at: commit (the default; or platform), event (or object), or source (commit timestamp at a "           \
-    "mirror's source)"
+#define CLI_AT_CLOCK_DOC "Clock of --at: commit (the default), event, or source (commit timestamp at a mirror's source)"
 #define CLI_SOURCE_CLOCK_DOC                                                                                           \
     "With --clock source, each mirrored key is read as it was at its source. The read waits until the mirrors have "   \
     "passed TIME; without --at, it takes the latest instant that all have passed.\n"

@@ -179,12 +179,12 @@ void cli_parse(const struct argp *argp, int argc, char **argv, void *input)
 
 /* --- arguments --------------------------------------------------------------------------------------------------- */
 
-/* Returns the name that gateways of all releases accept. */
+/* Returns the name that the gateway accepts. */
 static const char *select_clock(const struct argp_state *state, const char *text, const char *expected)
 {
-    by_object_clock = strcmp(text, "event") == 0 || strcmp(text, "object") == 0;
-    if (!by_object_clock && strcmp(text, "commit") != 0 && strcmp(text, "platform") != 0)
-        argp_error(state, "--clock: expected %s (also called platform or object); got: %s", expected, text);
+    by_object_clock = strcmp(text, "event") == 0;
+    if (!by_object_clock && strcmp(text, "commit") != 0)
+        argp_error(state, "--clock: expected %s; got: %s", expected, text);
     return by_object_clock ? "object" : "platform";
 }
 

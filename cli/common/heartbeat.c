@@ -86,7 +86,7 @@ void heartbeat_report(struct heartbeat_thread *thread, struct heartbeat *self, c
     if (thread->stopping || thread->store_failed || now_ns < (error == NULL ? self->good_due_ns : self->error_due_ns))
         return;
     const long status = send_one(thread->common, self, error, &thread->stopping);
-    /* After an outage, the next round repeats it. A refusal, as from an earlier release, waits for the next period. */
+    /* After an outage, the next round repeats it. A refusal waits for the next period. */
     thread->store_failed = status == 0 || status == 429 || status >= 500;
     if (thread->store_failed)
         return;

@@ -270,37 +270,16 @@ static bool may_send(const struct http_request *request)
     return false;
 }
 
-static CURLcode perform(const struct cli_common *common, const struct http_request *request, uint64_t timeout_ms,
-                        long silence_s, struct http_answer *answer);
-
-/* A portal also accepts a request that every gateway refuses. So may a proxy that handles CORS, but it says so. */
-static bool accepts_anything(const struct cli_common *common)
-{
-    static _Atomic bool has_refused;
-    const struct http_request probe = {.method = "OPTIONS", .path = "/v1/"};
-    struct http_answer answer = {0};
-    if (has_refused)
-        return false;
-    (void)perform(common, &probe, 0, SILENCE_SECONDS, &answer);
-    const bool accepts =
-        http_check_is_unmarked(&answer) && http_header(&answer, "Access-Control-Allow-Methods") == NULL;
-    has_refused = !accepts && answer.header_count > 0;
-    http_answer_free(&answer);
-    return accepts;
-}
-
 /* For a response whose headers are complete. */
-static CURLcode verify(const struct cli_common *common, const struct http_request *request, struct http_answer *answer,
-                       CURLcode code)
+static CURLcode verify(const struct http_request *request, struct http_answer *answer, CURLcode code)
 {
     answer->sender = http_check_sender(request, answer);
-    if (code == CURLE_OK && strcmp(request->method, "OPTIONS") != 0 && http_check_is_unmarked(answer) &&
-        accepts_anything(common))
+    if (code == CURLE_OK && http_check_is_unmarked(answer))
         answer->sender = HTTP_FROM_STRANGER;
     if (answer->sender == HTTP_FROM_STRANGER) {
         snprintf(curl_words, sizeof(curl_words),
                  "the response (HTTP status %ld) is from another server, such as a proxy or a captive portal; check "
-                 "the URL: is it a Sluice gateway?",
+                 "the URL: is it a Sluice gateway? It must be of 0.7.0 or later",
                  answer->status);
         code = HTTP_NOT_GATEWAY;
     } else if (code == CURLE_OK && !http_check_size(request, answer, curl_words)) {
@@ -363,7 +342,7 @@ static CURLcode perform(const struct cli_common *common, const struct http_reque
                answer->body.size == 0;
     if (cut)
         return CURLE_PARTIAL_FILE;
-    return transfer.headers_ended && answer->status >= 200 ? verify(common, request, answer, code) : code;
+    return transfer.headers_ended && answer->status >= 200 ? verify(request, answer, code) : code;
 }
 
 /* --- what came of it --------------------------------------------------------------------------------------------- */
@@ -409,6 +388,8 @@ static int complain_status(const struct cli_common *common, const struct http_re
                      common->url, answer->status);
     else
         cli_complain(common, "%s%s%s answered with HTTP status %ld", what, colon, common->url, answer->status);
+    if (detail != NULL && http_check_is_unknown_request(answer->status, detail))
+        cli_complain(common, "if the gateway's release is before " CLI_RELEASE ", upgrade it");
     if (answer->status == 401 && common->token != NULL)
         cli_complain(common, "give a token of %s with --remote-token-file", common->url);
     else if (answer->status == 401 && getenv("SLUICE_TOKEN") == NULL)

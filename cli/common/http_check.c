@@ -51,6 +51,13 @@ bool http_check_is_unmarked(const struct http_answer *answer)
            http_header(answer, "Sluice-Time") == NULL && http_header(answer, "Sluice-Gateway") == NULL;
 }
 
+/* Released gateways have no code of their own for the last two cases, but all use these words. */
+bool http_check_is_unknown_request(long status, const char *detail)
+{
+    return status == 405 || (status == 404 && starts_with(detail, "there is nothing at this path")) ||
+           (status == 400 && starts_with(detail, "the query parameter") && strstr(detail, "is not known here") != NULL);
+}
+
 bool http_check_size(const struct http_request *request, const struct http_answer *answer, char error[CURL_ERROR_SIZE])
 {
     /* A trigger pool responds with 202, and stores nothing. */

@@ -10,8 +10,10 @@ bool http_check_path(const char *path, char error[CURL_ERROR_SIZE]);
 bool http_check_names_root(const char *path);
 /* Needs the status and the headers of the response. */
 enum http_client_sender http_check_sender(const struct http_request *request, const struct http_answer *answer);
-/* Whether it is a successful JSON response without a gateway's headers, as from a portal or a gateway below level 5. */
+/* Whether it is a successful JSON response without a gateway's headers, as from a portal. */
 bool http_check_is_unmarked(const struct http_answer *answer);
+/* Whether a gateway's error says that it lacks the request's method, route or a parameter. */
+bool http_check_is_unknown_request(long status, const char *detail);
 /* False if the response acknowledges a put of another size than the one that was sent. */
 bool http_check_size(const struct http_request *request, const struct http_answer *answer, char error[CURL_ERROR_SIZE]);
 

@@ -16,7 +16,7 @@ void cli_label_filter_option(const struct argp_state *state, const char *text, s
 void cli_labels_send(const struct cli_common *common, struct http_request *request, const struct sluice_labels *labels);
 /* The same for the labels of a version in JSON. False after a complaint. */
 bool cli_labels_resend(const struct cli_common *common, struct http_request *request, const json_t *version);
-/* Shows the response to a write, and fails if a gateway of an earlier release has ignored its labels. Returns an exit
+/* Shows the response to a write, and fails if the version lacks its labels. Returns an exit
  * code. */
 int cli_labels_show_written(const struct cli_common *common, struct http_answer *answer,
                             const struct sluice_labels *labels);

@@ -34,8 +34,8 @@ static uint64_t time_member(const json_t *object, const char *name)
     return text != NULL && clock_parse(text, strlen(text), &time) ? time : 0;
 }
 
-/* The highest time that a node reports. Nodes of level 3 report none, and a proxy may hide the status: then it is the
- * time of a listing, which needs every shard. 0: unknown. */
+/* The highest time that a node reports. A proxy may hide the status: then it is the time of a listing, which
+ * needs every shard. 0: unknown. */
 static uint64_t cluster_time(const struct cli_common *common)
 {
     json_t *json = get_if_allowed(common, "/v1/cluster");

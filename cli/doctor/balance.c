@@ -74,7 +74,7 @@ static void check_spread(struct findings *out, const json_t *status, const struc
                  "the disks are uneven: that of node %lld is %u%% full, and that of node %lld %u%%", fullest->node,
                  fullest->percent, emptiest->node, emptiest->percent);
     if (off)
-        findings_advise(out, "Run `sluice cluster balance on`, once all nodes have this release.");
+        findings_advise(out, "Run `sluice cluster balance on`.");
     else if (moving)
         findings_advise(out, "Replicas are moving; `sluice cluster` shows how far they are.");
     else if (movable)

@@ -119,9 +119,6 @@ static void check_list(struct findings *out, const struct cli_common *common, co
     } else if (reply.status == 403) {
         findings_add(out, FINDING_SKIPPED, name, "this token may not list them");
         findings_advise(out, "Set SLUICE_TOKEN to a token with the role admin.");
-    } else if (reply.status == 404) {
-        findings_add(out, FINDING_SKIPPED, name, "this gateway's release does not have them");
-        findings_advise(out, "Upgrade the gateway to use them.");
     } else {
         findings_add(out, FINDING_WARNING, name, "they cannot be listed: %s",
                      reply.code != CURLE_OK ? http_failure(reply.code) : member_text(reply.json, "detail"));
@@ -130,7 +127,7 @@ static void check_list(struct findings *out, const struct cli_common *common, co
     json_decref(reply.json);
 }
 
-/* A cluster that has none of them, or is of an earlier release, has no such finding. */
+/* A cluster that has none of them has no such finding. */
 static void check_optional(struct findings *out, const struct cli_common *common, const char *name, const char *path,
                            const char *list, void (*check)(struct findings *, const json_t *))
 {
@@ -139,7 +136,7 @@ static void check_optional(struct findings *out, const struct cli_common *common
     struct reply reply = get(common, path);
     if (has_list(&reply, list)) {
         check(out, reply.json);
-    } else if (reply.status != 403 && reply.status != 404) {
+    } else if (reply.status != 403) {
         findings_add(out, FINDING_WARNING, name, "they cannot be listed: %s",
                      reply.code != CURLE_OK ? http_failure(reply.code) : member_text(reply.json, "detail"));
         findings_advise(out, "Try again with `sluice doctor --timeout 30`.");

@@ -39,7 +39,7 @@ void doctor_check_progress(struct findings *out, const json_t *status)
 {
     const json_t *node, *activity;
     size_t i, k;
-    bool reported = false; /* earlier releases do not */
+    bool reported = false; /* a node that is down does not */
     json_array_foreach(json_object_get(status, "nodes"), i, node)
     {
         const json_t *activities = json_object_get(node, "activities");

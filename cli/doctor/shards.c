@@ -46,15 +46,6 @@ static struct replicas replicas_of(const json_t *shard)
     return found;
 }
 
-/* An older gateway does not give a shard's state. */
-static bool lacks_quorum(const json_t *shard, const struct replicas *replicas)
-{
-    if (json_object_get(shard, "state") != NULL)
-        return member_is(shard, "state", "no_quorum");
-    return member_number(shard, "leader") == 0 &&
-           2 * __builtin_popcountll(replicas->down) >= __builtin_popcountll(replicas->wanted);
-}
-
 /* The nodes whose replicas lack revisions up to `stable`. */
 static uint64_t nodes_behind(const json_t *shard, long long stable)
 {
@@ -140,7 +131,7 @@ static void classify(struct problems *self, const json_t *shard, long long stabl
     const uint64_t disks = awaited_disks(&self->suspects, replicas.wanted);
     if (member_number(shard, "leader") == 0 && disks != 0)
         affect(&self->syncing, shard, disks);
-    else if (lacks_quorum(shard, &replicas))
+    else if (member_is(shard, "state", "no_quorum"))
         affect(&self->no_quorum, shard, replicas.down);
     else if (member_number(shard, "leader") == 0)
         affect(&self->no_leader, shard, replicas.wanted & ~replicas.down);
@@ -185,7 +176,7 @@ static void check_map(struct findings *out, const json_t *status, const struct s
     if (disks != 0) {
         findings_add(out, FINDING_FAILURE, "quorum", "the cluster map has no leader; its election waits for a disk");
         advise_on_disks(out, disks);
-    } else if (lacks_quorum(group, &replicas)) {
+    } else if (member_is(group, "state", "no_quorum")) {
         findings_add(out, FINDING_FAILURE, "quorum",
                      "the cluster has no quorum: %d of the %d nodes that store its map respond",
                      __builtin_popcountll(replicas.wanted & ~replicas.down), __builtin_popcountll(replicas.wanted));

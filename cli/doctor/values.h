@@ -1,4 +1,4 @@
-/* Reading values from the gateway's JSON, in which an older release leaves members out, and writing them in messages.
+/* Reading values from the gateway's JSON, in which members can be missing, and writing them in messages.
  */
 #ifndef CLI_DOCTOR_VALUES_H
 #define CLI_DOCTOR_VALUES_H

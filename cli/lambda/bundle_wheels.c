@@ -48,7 +48,7 @@ int cli_wheels_pool(const struct cli_common *common)
         code = call(common, &request);
     }
     if (code == CLI_ERROR)
-        cli_complain(common, "storing wheels needs the admin role for all keys and cluster level %u", BUNDLE_LEVEL);
+        cli_complain(common, "storing wheels needs the admin role for all keys");
     return code;
 }
 

@@ -1,7 +1,6 @@
 #include "cli/lambda/health.h"
 
 #include "cli/common/cli.h"
-#include "protocol/lambda/health.h"
 
 #include <string.h>
 
@@ -18,9 +17,7 @@ static double number(const json_t *health, const char *name)
 
 struct cli_health cli_health_of(const json_t *lambda)
 {
-    json_t *health = json_incref(json_object_get(lambda, "health"));
-    if (health == NULL) /* from a gateway of an earlier release */
-        health = cli_must(lambda_health(lambda, NULL));
+    const json_t *health = json_object_get(lambda, "health");
     struct cli_health out = {.busy = "-", .age = "-", .skipped = "-"};
     copy(out.status, sizeof(out.status), health, "status");
     copy(out.limit, sizeof(out.limit), health, "limit");
@@ -37,6 +34,5 @@ struct cli_health cli_health_of(const json_t *lambda)
         (void)snprintf(out.age, sizeof(out.age), "%.1fs", age_ms / 1000);
     else if (json_is_number(json_object_get(health, "result_age_ns")))
         (void)snprintf(out.age, sizeof(out.age), "%.*fms", age_ms < 10, age_ms);
-    json_decref(health);
     return out;
 }

@@ -575,18 +575,13 @@ static int send_update(const struct lambda *self, const char *method, const char
     struct http_answer answer = {0};
     char *text = cli_must(json_dumps(body, JSON_COMPACT));
     cli_lambda_path(&path, self->argument, action);
-    struct http_request request = {.method = method,
-                                   .path = cli_text(&path),
-                                   .what = self->argument,
-                                   .repeatable = self->from[0] == '\0',
-                                   .quiet = {405}};
+    struct http_request request = {
+        .method = method, .path = cli_text(&path), .what = self->argument, .repeatable = self->from[0] == '\0'};
     http_add_json(&self->common, &request, text);
     int code = http_call(&self->common, &request, &answer);
     json_auto_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
     if (code == CLI_OK)
         tell_waiting(self, self->argument, self->given);
-    if (answer.status == 405)
-        cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or upload the lambda again");
     if (code == CLI_OK)
         code = show_upload(self, self->argument, json);
     http_answer_free(&answer);

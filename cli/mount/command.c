@@ -147,29 +147,20 @@ static void anchor_certificates(void)
     free(here);
 }
 
-/* Lists one key of the mounted tree with an optional query parameter. Returns an exit code. */
-static int probe(const struct options *self, const char *parameter, const char *value, uint64_t *at_ns)
+/* Lists one key of the mounted tree at the time `at_text`, which may be NULL. Returns an exit code. */
+static int probe(const struct options *self, const char *at_text, uint64_t *at_ns)
 {
     struct bytes path = {0};
     struct http_answer answer = {0};
     char *prefix = path_join(self->prefix, "");
-    cli_must_status(bytes_printf(&path, "/v1/objects?limit=1"));
+    cli_must_status(bytes_printf(&path, "/v1/objects?limit=1&gaps=true"));
     cli_query(&path, "prefix", prefix);
-    cli_query(&path, parameter, value);
+    cli_query(&path, "at", at_text);
     int code = http_call(&self->common,
                          &(struct http_request){.method = "GET", .path = cli_text(&path), .quiet = {410}}, &answer);
-    const bool gone = answer.status == 410;
-    if (gone) {
-        http_answer_free(&answer);
-        answer = (struct http_answer){0};
-        cli_query(&path, "gaps", "true");
-        code = http_call(&self->common,
-                         &(struct http_request){.method = "GET", .path = cli_text(&path), .quiet = {400}}, &answer);
-        code = answer.status == 400 ? CLI_NOT_FOUND : code;
-    }
     if (answer.status == 403 && prefix[0] == '\0')
         cli_complain(&self->common, "if the token is limited to a prefix, give that with --prefix");
-    if (gone && code != CLI_OK)
+    if (answer.status == 410)
         cli_complain(&self->common,
                      "the mounted folder's pool no longer has the time of --at; --prefix can choose another");
     json_t *json = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
@@ -191,31 +182,18 @@ static int check_time(const struct options *self, uint64_t now_ns, struct entry 
         cli_complain(&self->common, "--at: this time is in the future");
         return CLI_USAGE;
     }
-    const int code = probe(self, "at", self->at, &root->at_ns);
+    const int code = probe(self, self->at, &root->at_ns);
     root->view = VIEW_CUT;
     root->at_ns += root->at_ns == 0;
     return code;
-}
-
-static int check_level(const struct options *self)
-{
-    uint64_t now_ns;
-    char *key = path_join(self->prefix, "x");
-    const bool outdated = remote_release(&fs.remote, key, "probe") == ENOENT;
-    free(key);
-    if (outdated)
-        cli_complain(&self->common, "this gateway is of an earlier release; upgrade it, or mount with --read-only");
-    return outdated ? CLI_ERROR : probe(self, "label", "!fs.none", &now_ns); /* only level 4 has labels */
 }
 
 /* Fails at once on a wrong address, token or time, and sets the time of the cut. Returns an exit code. */
 static int check_store(const struct options *self, struct entry *root)
 {
     uint64_t now_ns;
-    const int code = probe(self, "at", NULL, &now_ns);
-    if (code == CLI_OK && self->at[0] != '\0')
-        return check_time(self, now_ns, root);
-    return code == CLI_OK && !self->read_only ? check_level(self) : code;
+    const int code = probe(self, NULL, &now_ns);
+    return code == CLI_OK && self->at[0] != '\0' ? check_time(self, now_ns, root) : code;
 }
 
 /* --- The session --- */

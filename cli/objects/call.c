@@ -22,7 +22,6 @@ static const struct argp_option options[] = {
     {"result", 'r', "PREFIX", 0, "Where the pipeline puts its result (required)", 0},
     {"content-type", 't', "TYPE", 0, "Content type (default: from the file extension)", 0},
     {"event-time", OPTION_OBJECT_TIME, "TIME", 0, "Event time, such as when a sensor took the reading", 0},
-    {"object-time", 0, NULL, OPTION_ALIAS, NULL, 0},
     {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0,
      "A retry with the same K writes nothing and gets the same result (default: a generated key)", 0},
     {"label", OPTION_LABEL, "NAME=VALUE", 0, "A label to store with the version; may be repeated", 0},

@@ -79,13 +79,10 @@ static int send_request(void *arg, struct http_request *request, struct http_ans
     struct upload *self = arg;
     request->repeatable = true;
     request->resumes = self->stored.id[0] != '\0';
-    request->quiet[0] = request->resumes ? 0 : 404;
     request->moved = request->body != NULL ? on_moved : NULL;
     request->arg = self;
     self->code = http_call(self->common, request, answer);
     self->remote.down = self->code == CLI_UNAVAILABLE;
-    if (!request->resumes && answer->status == 404)
-        cli_complain(self->common, "%s: this gateway is of an earlier release, and takes at most 64 MiB", self->key);
     return self->code == CLI_OK ? 0 : EIO;
 }
 

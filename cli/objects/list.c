@@ -48,7 +48,7 @@ typedef uint64_t (*show_page)(void *self, const json_t *page);
 /* What a listing does about pools below its prefix that no longer have its time. */
 struct lost_pools {
     bool present;  /* the listing names no time, so the gateway reads them later instead of leaving them out */
-    json_t *named; /* by prefix; NULL until a page has failed */
+    json_t *named; /* by prefix */
 };
 
 static void name_lost_pools(const struct cli_common *common, struct lost_pools *lost, const json_t *gaps)
@@ -61,30 +61,6 @@ static void name_lost_pools(const struct cli_common *common, struct lost_pools *
                          lost->present ? "its keys are read at a later time" : "its keys may be missing");
         json_object_set_new(lost->named, pool, json_true());
     }
-}
-
-/* Asks for gaps only after a 410, because a gateway of an earlier release refuses the option. */
-static int get_listing_page(const struct cli_common *common, struct bytes *path, const char *what,
-                            struct lost_pools *lost, json_t **out)
-{
-    const bool gaps = lost->named != NULL;
-    struct bytes full = {0};
-    struct http_answer answer = {0};
-    cli_must_status(bytes_printf(&full, "%s%s", cli_text(path), gaps ? "&gaps=true" : ""));
-    struct http_request request = {.method = "GET", .path = cli_text(&full), .what = what, .quiet = {gaps ? 400 : 410}};
-    const int code = http_call(common, &request, &answer);
-    const bool refused = answer.status == request.quiet[0];
-    *out = code == CLI_OK ? http_json(common, &answer) : NULL;
-    http_answer_free(&answer);
-    bytes_free(&full);
-    if (refused && gaps)
-        return http_get_json(common, cli_text(path), what, out);
-    if (refused) {
-        lost->named = cli_must(json_object());
-        return get_listing_page(common, path, what, lost, out);
-    }
-    name_lost_pools(common, lost, json_object_get(*out, "gaps"));
-    return code == CLI_OK && *out == NULL ? CLI_ERROR : code;
 }
 
 /* Fetches page after page of `base` until the last, or until `limit` lines were shown. With `full_pages`, a line can
@@ -104,8 +80,10 @@ static int follow_pages(const struct cli_common *common, struct bytes *base, con
         cli_query(&path, "cursor", cursor);
         free(cursor);
         cursor = NULL;
-        code = lost != NULL ? get_listing_page(common, &path, what, lost, &page)
-                            : http_get_json(common, cli_text(&path), what, &page);
+        cli_query(&path, "gaps", lost != NULL ? "true" : NULL);
+        code = http_get_json(common, cli_text(&path), what, &page);
+        if (lost != NULL)
+            name_lost_pools(common, lost, json_object_get(page, "gaps"));
         if (code == CLI_OK) {
             shown += show(self, page);
             open = json_is_false(json_object_get(page, "closed"));
@@ -296,7 +274,8 @@ int cli_ls(int argc, char **argv)
     cli_query(&path, "at", self.timed ? self.at : NULL);
     cli_query(&path, "clock", self.clock);
     cli_label_filter_query(&path, &self.filter);
-    struct lost_pools lost = {.present = !self.timed && (self.clock == NULL || strcmp(self.clock, "platform") == 0)};
+    struct lost_pools lost = {.present = !self.timed && (self.clock == NULL || strcmp(self.clock, "platform") == 0),
+                              .named = cli_must(json_object())};
     int code = follow_pages(&self.common, &path, self.prefix, self.limit, groups, &lost,
                             groups ? show_grouped : show_ls, &self);
     if (code == CLI_OK && !lost.present && json_object_size(lost.named) > 0)
@@ -323,8 +302,7 @@ struct history {
 static const struct argp_option history_options[] = {
     {"from", OPTION_FROM, "TIME", 0, "Start at this time", 0},
     {"to", OPTION_TO, "TIME", 0, "End at this time", 0},
-    {"clock", OPTION_CLOCK, "CLOCK", 0,
-     "Clock of --from and --to: commit (the default; also called platform) or event (also called object)", 0},
+    {"clock", OPTION_CLOCK, "CLOCK", 0, "Clock of --from and --to: commit (the default) or event", 0},
     {"limit", OPTION_LIMIT, "N", 0, "Print at most N versions", 0},
     {"label", OPTION_LABEL, "FILTER", 0, CLI_LABEL_FILTER_DOC, 0},
     {"show-labels", OPTION_SHOW_LABELS, NULL, 0, "Also show the labels, in the last column", 0},

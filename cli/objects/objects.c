@@ -60,7 +60,6 @@ static const struct argp_option put_options[] = {
      0},
     {"if-none-match", OPTION_ABSENT, NULL, 0, "Write only if the object does not exist", 0},
     {"event-time", OPTION_OBJECT_TIME, "TIME", 0, "Event time, such as when a sensor took the reading", 0},
-    {"object-time", 0, NULL, OPTION_ALIAS, NULL, 0},
     {"idempotency-key", OPTION_IDEMPOTENCY, "K", 0,
      "A retry with the same K is applied once and gets the first response (default: a generated key)", 0},
     {"ack", OPTION_ACK, "WHEN", 0,

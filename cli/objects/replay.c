@@ -42,13 +42,11 @@ struct replay {
     double speed; /* 0: as fast as it goes */
     bool data;
 
-    bool no_gaps;       /* the gateway is of a release that refuses that parameter */
     json_t *gap_pools;  /* those that were reported, as keys */
     uint64_t lost;      /* versions with corrupt values */
     char *cursor;       /* behind the last event that was dealt with; NULL: none */
     struct bytes lines; /* of the page that is being read */
     bool full;
-    bool refused;                /* the gateway may be of a release that has no `truncate` */
     uint64_t first_ns, begun_ns; /* the first event's time, and ours then */
     uint64_t count;
 };
@@ -352,26 +350,16 @@ static int replay_page(struct replay *self, bool *more)
     cli_query(&path, "to", self->until[0] != '\0' ? self->until : NULL);
     cli_query(&path, "cursor", self->cursor);
     cli_query(&path, "data", with_data);
-    cli_query(&path, "gaps", self->no_gaps ? NULL : "true");
-    cli_query(&path, "truncate", self->refused ? NULL : with_data);
-    struct http_request request = {.method = "GET",
-                                   .path = cli_text(&path),
-                                   .what = self->prefix,
-                                   .quiet = {self->refused ? 0 : 400},
-                                   .sink = on_data,
-                                   .arg = self};
+    cli_query(&path, "gaps", "true");
+    cli_query(&path, "truncate", with_data);
+    struct http_request request = {
+        .method = "GET", .path = cli_text(&path), .what = self->prefix, .sink = on_data, .arg = self};
     http_add(&self->common, &request, "Accept", "application/x-ndjson");
     self->lines.size = 0;
     self->full = false;
     int code = http_call(&self->common, &request, &answer);
-    bool again = answer.status == 400 && !self->refused;
     http_answer_free(&answer);
     bytes_free(&path);
-    if (again) {
-        self->refused = self->no_gaps;
-        self->no_gaps = *more = true;
-        return CLI_OK;
-    }
     if (self->full)
         code = CLI_OK;
     uint64_t before = self->count;

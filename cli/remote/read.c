@@ -205,37 +205,28 @@ static int next_page(struct remote *self, struct remote__call *call, unsigned li
     return error;
 }
 
-static int next_listing_page(struct remote *self, const struct remote_listing *listing, bool gaps, json_t **page)
+static int next_listing_page(struct remote *self, const struct remote_listing *listing, json_t **page)
 {
     struct remote__call call;
     remote__begin(&call, "GET", "/v1/objects", NULL);
     call.request.what = listing->prefix[0] != '\0' ? listing->prefix : NULL;
-    call.expected = gaps ? EINVAL : 0;
     cli_query(&call.path, "prefix", listing->prefix);
     cli_query(&call.path, "delimiter", listing->grouped ? "/" : NULL);
-    cli_query(&call.path, "gaps", gaps ? "true" : NULL);
+    cli_query(&call.path, "gaps", listing->partial ? "true" : NULL);
     if (listing->at_ns != 0 && *page == NULL)
         remote__query_number(&call, "at", listing->at_ns);
-    int error =
-        next_page(self, &call, listing->limit != 0 ? listing->limit - (unsigned)listing->count : PAGE_ENTRIES, page);
-    return gaps && error == EINVAL ? ESTALE : error;
+    return next_page(self, &call, listing->limit != 0 ? listing->limit - (unsigned)listing->count : PAGE_ENTRIES, page);
 }
 
 int remote_list(struct remote *self, struct remote_listing *listing, remote_each each, void *arg)
 {
     const bool timed = listing->at_ns != 0;
-    json_auto_t *named = NULL; /* asks for gaps only after a 410: a gateway of an earlier release refuses the option */
+    json_auto_t *named = cli_must(json_object());
     json_t *page = NULL;
     int error;
     listing->count = 0;
     do {
-        json_auto_t *previous = json_incref(page);
-        error = next_listing_page(self, listing, named != NULL, &page);
-        if (error == ESTALE && listing->partial && named == NULL) {
-            named = cli_must(json_object());
-            page = json_incref(previous);
-            error = next_listing_page(self, listing, true, &page);
-        }
+        error = next_listing_page(self, listing, &page);
         const json_t *objects = json_object_get(page, "objects"), *prefixes = json_object_get(page, "prefixes");
         const char *at = json_string_value(json_object_get(page, "at_ns"));
         if (at != NULL)

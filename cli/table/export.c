@@ -432,7 +432,7 @@ static int read_history(struct exporter *self, struct http_answer *answer)
     struct http_request request = {.method = "GET",
                                    .path = cli_text(&path),
                                    .what = self->source,
-                                   .quiet = {self->ranged ? 400 : 0, self->ranged ? 403 : 0},
+                                   .quiet = {self->ranged ? 403 : 0},
                                    .sink = on_data,
                                    .arg = self};
     http_add(&self->common, &request, "Accept", "application/x-ndjson");
@@ -461,8 +461,8 @@ static int write_lines(struct exporter *self, FILE *out)
     struct http_answer answer = {0};
     self->lines = out;
     int code = read_history(self, &answer);
-    /* An earlier release takes no bounds, and a token for just one key allows no range. */
-    if (answer.status == 400 || answer.status == 403) {
+    /* A token for just one key allows no range. */
+    if (answer.status == 403) {
         self->ranged = false;
         http_answer_free(&answer);
         code = read_history(self, &answer);

@@ -27,10 +27,9 @@ struct import {
     bool has_time, backfill, replace, store_removed, dry_run, quiet;
     uint64_t stored, skipped, removed; /* `skipped` includes `removed` */
     uint64_t displaced, replaced, conflicts;
-    json_t *outdated;    /* NULL: no lambda is */
-    uint64_t completed;  /* rows that were stored ahead of the others, and are then skipped */
-    bool knows_no_evict; /* the gateway is of an earlier release, and always evicts */
-    uint64_t shown_ns;   /* when progress was last shown */
+    json_t *outdated;   /* NULL: no lambda is */
+    uint64_t completed; /* rows that were stored ahead of the others, and are then skipped */
+    uint64_t shown_ns;  /* when progress was last shown */
 };
 
 enum {
@@ -57,7 +56,6 @@ static const struct argp_option options[] = {
      "Store times that the pool's lateness does not allow. This changes final results, and needs the admin role", 4},
     {"evict", OPTION_STORE_REMOVED, NULL, 0,
      "Store all rows, also those that retention has removed before, even if they push newer readings out", 4},
-    {"store-removed", 0, NULL, OPTION_ALIAS, NULL, 4},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "Print the records, and store nothing", 4},
     {"quiet", 'q', NULL, 0, "Show no progress", 4},
     {0},
@@ -157,15 +155,13 @@ static uint64_t count_of(const json_t *counts, const char *name)
 
 static int post(const struct import *self, const struct bytes *body, bool replace, struct http_answer *answer)
 {
-    const bool evicts = self->store_removed && !self->knows_no_evict;
     struct bytes path = {0};
     append_text(&path, "/v1/bulk");
     cli_query(&path, "backfill", self->backfill ? "true" : NULL);
-    cli_query(&path, "evict", evicts ? "true" : NULL);
+    cli_query(&path, "evict", self->store_removed ? "true" : NULL);
     cli_query(&path, "replace", replace ? "true" : NULL);
     struct http_request request = {.method = "POST",
                                    .path = cli_text(&path),
-                                   .quiet = {evicts ? 400 : 0},
                                    .body = body->data,
                                    .body_size = body->size,
                                    .repeatable = true,
@@ -185,12 +181,6 @@ static int send_body(struct import *self, struct bytes *body)
         return CLI_OK;
     struct http_answer answer = {0};
     int code = post(self, body, self->replace, &answer);
-    if (answer.status == 400 && self->store_removed && !self->knows_no_evict) {
-        self->knows_no_evict = true;
-        http_answer_free(&answer);
-        answer = (struct http_answer){0};
-        code = post(self, body, self->replace, &answer);
-    }
     json_auto_t *counts = code == CLI_OK ? http_json(&self->common, &answer) : NULL;
     self->stored += count_of(counts, "stored");
     self->skipped += count_of(counts, "skipped");
@@ -204,8 +194,6 @@ static int send_body(struct import *self, struct bytes *body)
     if (answer.status == 422 && strstr(cli_text(&answer.body), "option evict") != NULL)
         cli_complain(&self->common,
                      "sluice pool set raises a limit; --evict stores the rows at the cost of newer ones");
-    if (answer.status == 404)
-        cli_complain(&self->common, "this gateway has no bulk writes; upgrade it");
     http_answer_free(&answer);
     return code == CLI_OK && counts == NULL ? CLI_ERROR : code;
 }
@@ -260,7 +248,7 @@ static void report(const struct import *self, int code)
     const uint64_t rows = self->conversion.rows, ignored = self->conversion.ignored;
     if (self->removed > 0)
         cli_complain(&self->common,
-                     "skipped %" PRIu64 " rows that precede the history which their keys still have; --store-removed "
+                     "skipped %" PRIu64 " rows that precede the history which their keys still have; --evict "
                      "stores them, which can push newer readings out",
                      self->removed);
     if (self->displaced > 0)

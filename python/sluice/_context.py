@@ -44,8 +44,7 @@ class ContextSource(Source):
         return LATEST if clock == "event" and cut == self.now("") else cut
 
     def as_known(self, cut: int) -> ContextSource:
-        """A node of an earlier release has no corrections."""
-        return ContextSource(self._context, cut) if cut < self.now("") and hasattr(self._context, "_known_versions") else self
+        return ContextSource(self._context, cut) if cut < self.now("") else self
 
     def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
                 limit: int | None = None) -> Iterator[Object]:
@@ -54,10 +53,9 @@ class ContextSource(Source):
         if clock == "commit":  # the context takes earlier times for a wrong unit
             start = start and max(start, COMMIT_MIN)
             end = None if end == LATEST else end and max(end, COMMIT_MIN)
-        elif hasattr(self._context, "_event_times"):  # it could take a small number for seconds
+        else:  # it could take a small number for seconds
             start, end = (each and _exact(each) for each in (start, end))
-        labels = {"labels": True} if hasattr(self._context, "picture") else {}  # a node of an earlier release has neither
-        found = self._context.range(key, start, end, clock=clock, descending=descending, values=False, limit=limit, **labels)
+        found = self._context.range(key, start, end, clock=clock, descending=descending, values=False, limit=limit, labels=True)
         return map(_metadata, found)
 
     def sample(self, key: str, clock: Clock, instants: range) -> list[Object]:
@@ -76,16 +74,15 @@ class ContextSource(Source):
             raise Unsuited
         try:
             yield from self._context._series(scan._replace(cut=self.horizon(scan.clock, scan.cut)))
-        except (ValueError, AttributeError):  # the second in the runtime of an earlier release
+        except ValueError:
             raise Unsuited from None
 
     def extend_deadline(self, nanoseconds: int) -> None:
-        if hasattr(self._context, "_extend_deadline"):  # a node of an earlier release lacks it
-            self._context._extend_deadline(nanoseconds)
+        self._context._extend_deadline(nanoseconds)
 
     def listing(self, prefix: str, clock: Clock, time: int) -> Iterator[Object]:
         if clock == "event":
-            return map(_metadata, self._context.list(prefix, event_time=_exact(time) if hasattr(self._context, "_event_times") else time))
+            return map(_metadata, self._context.list(prefix, event_time=_exact(time)))
         return map(_metadata, self._context.list(prefix, at=time))
 
     def load(self, versions: Sequence[Object]) -> Generator[Object, None, None]:

@@ -180,6 +180,8 @@ def _refusal(request: Request, response: Response) -> Error:
     if request.method == "HEAD" and response.status == 404:  # which has no body to say more
         kind = _errors.Deleted if "Sluice-Version" in response.headers else _errors.NotFound
         error = kind(kind.code.replace("_", " "), status=404)
+    if error.status == 400 and error.detail.startswith("the query parameter") and "is not known here" in error.detail:
+        error.args = (f"{error.detail}; if the gateway's release is before this package's, upgrade it",)
     # The gateway's messages do not repeat the key or name.
     if isinstance(error, LookupError | _errors.ConditionFailed) and (name := "".join(request.path.split("/")[3:4])):
         error.args = (f"{urllib.parse.unquote(name)}: {error.detail}",)
@@ -234,7 +236,6 @@ class Transport:
             raise ValueError("a token must be one line of printable ASCII")
         self.timeout, self._gateways = timeout, [_parse_url(url) for url in urls]
         self._proxies = [_proxy.for_gateway(each) for each in self._gateways]
-        self._probed: set[int] = set()
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
         self._tls = ssl.create_default_context(cafile=ca) if any(each.scheme == "https" for each in self._gateways) else None
         self._current, self._process = 0, os.getpid()
@@ -313,16 +314,6 @@ class Transport:
             connection.request(request.method, target, pieces() if body else None, headers)
         return connection.getresponse()
 
-    def _accepts_anything(self, index: int, seconds: float) -> bool:
-        """A portal also accepts a request that every gateway refuses. So may a proxy that handles CORS, but it says so."""
-        if index not in self._probed:
-            with (contextlib.suppress(Error, *BROKEN), contextlib.closing(self._connect(index, seconds)) as connection,
-                  self._send(connection, index, Request("OPTIONS", "/v1/"), seconds) as response):
-                if _proxy.is_unmarked(response) and "Access-Control-Allow-Methods" not in response.headers:
-                    return True
-                self._probed.add(index)
-        return False
-
     @contextlib.contextmanager
     def attempt(self, request: Request, seconds: float) -> Iterator[Response]:
         """Yields a successful response. Raises an Error, or one of BROKEN if the request may have arrived."""
@@ -339,9 +330,9 @@ class Transport:
             if cancellation:
                 cancellation.guard(connection.sock)
             response = self._send(connection, index, request, seconds)
-            if _proxy.is_from_stranger(request.path, response) or (_proxy.is_unmarked(response) and self._accepts_anything(index, seconds)):
+            if _proxy.is_from_stranger(request.path, response) or _proxy.is_unmarked(response):
                 raise Unavailable(f"the response of {self._gateways[index].geturl()} (HTTP status {response.status}) is not from a Sluice gateway, "
-                                  "but from another server, such as a proxy or a captive portal", code="not_a_gateway")
+                                  "but from another server, such as a proxy or a captive portal (a gateway must be of 0.7.0 or later)", code="not_a_gateway")
             if warning := response.headers.get("Sluice-Warning"):
                 _errors.warn(warning)
             if response.status >= 300:

@@ -58,6 +58,6 @@ def is_from_stranger(path: str, response: http.client.HTTPResponse) -> bool:
 
 
 def is_unmarked(response: http.client.HTTPResponse) -> bool:
-    """Whether it is a successful JSON response without a gateway's headers, as from a portal or a gateway below level 5."""
+    """Whether it is a successful JSON response without a gateway's headers, as from a portal."""
     headers = response.headers
     return response.status < 300 and "Sluice-Time" not in headers and "Sluice-Gateway" not in headers and headers.get_content_type() == "application/json"

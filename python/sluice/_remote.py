@@ -12,7 +12,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from typing import Any, TypeVar
 
 from . import _http, _large, _objects
-from ._errors import Error, Gone, Invalid, NotFound
+from ._errors import Error, Gone, NotFound
 from ._http import Request, Transport
 from ._objects import Object
 from ._source import Scan, Source, Unsuited, consecutive
@@ -71,27 +71,14 @@ class RemoteSource(Source):
         return RemoteSource(self._transport, cut)
 
     def _get(self, path: str, query: dict[str, Any], headers: dict[str, str], read: Callable[[_http.Response], T]) -> T:
-        """An earlier release refuses `known`, and has no corrections."""
         if self._known != LATEST and query.get("clock"):
-            with contextlib.suppress(Invalid):
-                return self._transport.call(Request("GET", path, {**query, "known": to_text(self._known)}, headers), read)
+            query = {**query, "known": to_text(self._known)}
         return self._transport.call(Request("GET", path, query, headers), read)
-
-    def _page(self, path: str, query: dict[str, object], gaps: bool) -> dict[str, Any]:
-        """Asks for gaps only after a 410, because a gateway of an earlier release refuses the option."""
-        try:
-            page: dict[str, Any] = self._get(path, query, {}, _http.read_json)
-        except Gone:
-            if gaps:
-                with contextlib.suppress(Invalid):
-                    return self._page(path, {**query, "gaps": True}, False)
-            raise
-        return page
 
     def pages(self, path: str, query: dict[str, object], member: str, limit: int | None, gaps: bool = False) -> Iterator[dict[str, Any]]:
         cursor = None
         while limit is None or limit > 0:
-            page = self._page(path, {**query, "cursor": cursor, "limit": min(limit or PAGE_MAX, PAGE_MAX)}, gaps)
+            page = self._get(path, {**query, "cursor": cursor, "limit": min(limit or PAGE_MAX, PAGE_MAX), "gaps": gaps or None}, {}, _http.read_json)
             yield page
             cursor = page.get("cursor")
             if cursor is None:
@@ -138,7 +125,7 @@ class RemoteSource(Source):
             try:
                 data, query["cursor"] = self._transport.call(Request("GET", path, query, {"Accept": "application/octet-stream"}), _scanned)
             except Error as error:
-                if error.status in (400, 403, 404, 422):  # also from an earlier release, or a proxy that lacks the route
+                if error.status in (400, 403, 404, 422):  # also from a proxy that lacks the route
                     raise Unsuited from None
                 raise
             yield data

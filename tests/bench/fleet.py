@@ -48,7 +48,7 @@ def queries(rows: pandas.DataFrame, turn: int) -> list[Query]:
     """Each turn selects the same rows with another bound, because a node would reuse the index walk of an equal query."""
     member, since = rows.columns[-1], rows["time"].max() + PERIOD - 600 - turn % PERIOD
     return [
-        Query("Hourly means", ["aggregate", "--prefix", "field/", "--member", member, "--step", "1h", "--clock", "object", "--json"],
+        Query("Hourly means", ["aggregate", "--prefix", "field/", "--member", member, "--step", "1h", "--clock", "event", "--json"],
               lambda text: pandas.read_json(text, lines=True, precise_float=True)["mean"],
               f"SELECT sensor, time - time % {HOUR} AS hour, avg({member}) FROM readings GROUP BY sensor, hour",
               rows.groupby(["sensor", rows["time"] // HOUR])[member].mean(), {3: 1, 6: 1, 20: 2}),

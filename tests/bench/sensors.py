@@ -186,7 +186,7 @@ class Trial:
             own, sqlite, victoria = (self.median(row, kind) for kind in SYSTEMS)
             print(f"  {title:24} {own:.3f} s (first {self.seconds[row, Sluice][0]:.3f}), SQLite {sqlite:.3f} s, VictoriaMetrics {victoria:.3f} s; {victoria / own:.2f} of "
                   f"its rate and {sqlite / own:.2f} of SQLite's; target: {target} or more" + "   MISSED" * (sqlite / own < target))
-        store.cli("aggregate", "barn/north", "--member", "celsius", "--step", "1h", "--clock", "object")
+        store.cli("aggregate", "barn/north", "--member", "celsius", "--step", "1h", "--clock", "event")
         store.note_peaks("reading")
         print("  Peak memory, MiB:", ", ".join(f"{name} {size}" for name, size in store.peaks.items()))
         print(f"  Puts alone: {put_latency(store, 0)}; beside hourly means: {put_latency(store, 1)}", flush=True)

@@ -280,6 +280,9 @@ class Context:
         self._cut = self._event.cut.earlier(cut_ns) if self._event.earlier and cut_ns < last.time_ns else self._event.cut
         return True
 
+    def _extend_deadline(self, nanoseconds: int) -> None:
+        """A local run has no deadline."""
+
     def _cut_ns(self) -> int:
         return self._cut.until
 

@@ -30,7 +30,8 @@ def problem(status, code, detail):
 
 
 def answer(document, status=200, **headers):
-    return status, {"Content-Type": "application/json", **{name.replace("_", "-"): value for name, value in headers.items()}}, json.dumps(document).encode()
+    given = {name.replace("_", "-"): value for name, value in headers.items()}
+    return status, {"Content-Type": "application/json", "Sluice-Gateway": "true", **given}, json.dumps(document).encode()
 
 
 def written(_, body):
@@ -170,7 +171,7 @@ def test_put_sends_the_bytes_with_a_type_and_a_key_to_repeat_it_by():
     with Server(written) as server, tempfile.TemporaryDirectory() as directory:
         path = pathlib.Path(directory, "cow.JPG")
         path.write_bytes(value)
-        check(server.sluice("put", "/farm/cow 1?#%é/p", path, "--if-match", "2", "--object-time", "2026-11-23T02:40:00Z", "--ack", "delivered"), 0,
+        check(server.sluice("put", "/farm/cow 1?#%é/p", path, "--if-match", "2", "--event-time", "2026-11-23T02:40:00Z", "--ack", "delivered"), 0,
               "farm/cow: version 3 written at 2026-11-23T02:40:00.000000001Z, 1.2 MiB, shard 5")
         method, target, headers, body = server.requests[0]
         assert (method, body) == ("PUT", value)
@@ -235,7 +236,7 @@ def test_get_gives_exactly_the_bytes():
     with Server((200, facts, value)) as server, tempfile.TemporaryDirectory() as directory:
         assert check(server.sluice("get", "farm/cow", "--version", "7"), 0).stdout == value
         assert server.requests[-1][1] == "/v1/objects/farm/cow?version=7"
-        check(server.sluice("get", "farm/cow", "--at", "2026-11-23T02:40:00.5+01:00", "--clock", "object", "--consistency", "stable", "--range", "0-99"), 0)
+        check(server.sluice("get", "farm/cow", "--at", "2026-11-23T02:40:00.5+01:00", "--clock", "event", "--consistency", "stable", "--range", "0-99"), 0)
         assert server.requests[-1][1] == "/v1/objects/farm/cow?at=1795398000500000000&clock=object&consistency=stable" and server.requests[-1][2]["Range"] == "bytes=0-99"
         check(server.sluice("get", "farm/cow", "--at", "-5m"), 0)
         at = int(re.search(r"at=(\d+)", server.requests[-1][1]).group(1))
@@ -346,7 +347,7 @@ def test_ls_follows_cursors_merges_folders_and_stops_at_its_limit():
     pages = [answer({"objects": [listed("a"), listed("c")], "prefixes": ["b/"], "at_ns": "5", "cursor": "p+2/="}), answer({"objects": [listed("d")], "prefixes": [], "at_ns": "5", "cursor": None})]
     with Server(*pages) as server:
         assert check(server.sluice("ls", "/x y", "--delimiter", "/"), 0).stdout.decode().split() == ["a", "b/", "c", "d"]
-        assert server.requests[0][1] == "/v1/objects?prefix=x%20y&delimiter=%2F&limit=1000"
+        assert server.requests[0][1] == "/v1/objects?prefix=x%20y&delimiter=%2F&limit=1000&gaps=true"
         assert server.requests[1][1] == "/v1/objects?prefix=x%20y&delimiter=%2F&limit=1000&cursor=p%2B2%2F%3D"
     with Server(*pages) as server:
         check(server.sluice("ls", "--limit", "3", "-l"), 0, "1  2.0 KiB  text/plain  2026-11-23T02:40:00Z  a\n-  -        -           -                     b/")
@@ -373,7 +374,7 @@ def test_snapshot_asks_for_keys_and_prefixes_at_one_time():
         assert "b    missing" in out and "all as of 77 ns" in out
         assert json.loads(check(server.sluice("snapshot", "a", "--json"), 0).stdout) == document
     with Server(answer({**document, "closed": False})) as server:
-        shown = check(server.sluice("snapshot", "--prefix", "c/", "--at", "123", "--clock", "object"), 0)
+        shown = check(server.sluice("snapshot", "--prefix", "c/", "--at", "123", "--clock", "event"), 0)
         assert json.loads(server.requests[0][3]) == {"keys": [], "prefixes": ["c/"], "at": "123", "clock": "object"}
         assert b"may still change" in shown.stderr
 

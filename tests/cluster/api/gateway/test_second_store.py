@@ -26,7 +26,7 @@ def server(status, **headers):
                 self.send_header(name, value)
             self.end_headers()
 
-        do_GET = do_PUT = do_DELETE = do_OPTIONS = respond  # noqa: N815
+        do_GET = do_PUT = do_DELETE = respond  # noqa: N815
 
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as made:
         threading.Thread(target=made.serve_forever, daemon=True).start()

@@ -107,12 +107,12 @@ def test_now_and_ages_use_the_stores_time(cluster, client, tmp_path, offset):
 
     client.put(key, b"first")
     assert versions("snapshot", key, "--at", "now") == [1]
-    assert versions("snapshot", key, "--at", "now", "--clock", "object") == [1]
+    assert versions("snapshot", key, "--at", "now", "--clock", "event") == [1]
     assert versions("history", key, "--from", "-30m", "--to", "now") == [1]
     assert versions("replay", key, "--from", "-30m", "--until", "-0s", "--speed", "max") == [1]
     with Nginx(cluster.url, directives="location /v1/cluster { return 404; }") as without_status:
         assert versions("snapshot", key, "--at", "now", url=without_status.url) == [1]
-    written = json.loads(cluster.cli("put", key, "--object-time", "-5m", "--json", env=env).stdout)
+    written = json.loads(cluster.cli("put", key, "--event-time", "-5m", "--json", env=env).stdout)
     assert 300 <= (int(written["time_ns"]) - int(written["object_time_ns"])) / 1e9 < 400
 
 
@@ -120,7 +120,7 @@ def test_a_slow_status_does_not_age_the_event_time_now(cluster):
     half = len(cluster.http().call("GET", "/v1/cluster").body) // 2
     with Nginx(cluster.url, directives=f"if ($uri = /v1/cluster) {{ limit_rate {half}; }}") as slow:
         began = time.time_ns()
-        written = json.loads(run_cli("put", "slow", "--object-time", "now", "--json", url=slow.url).stdout)
+        written = json.loads(run_cli("put", "slow", "--event-time", "now", "--json", url=slow.url).stdout)
     assert int(written["object_time_ns"]) - began > 0.9e9
 
 

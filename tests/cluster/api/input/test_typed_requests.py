@@ -131,8 +131,8 @@ def test_the_unit_of_a_pool_applies_to_writes_and_reads_on_every_interface(clust
     written = http.put(key, b"x", Sluice_Object_Time=str(number)).json
     assert written["object_time_ns"] == str(exact) and "warning" not in written
     assert client.put(key, b"x", object_time_ns=number).object_time_ns == exact
-    assert json.loads(cluster.cli("put", key, "--object-time", number, "--json", input="x").stdout)["object_time_ns"] == str(exact)
-    assert json.loads(cluster.cli("put", key, "--object-time", f"{exact}ns", "--json", input="x").stdout)["object_time_ns"] == str(exact)
+    assert json.loads(cluster.cli("put", key, "--event-time", number, "--json", input="x").stdout)["object_time_ns"] == str(exact)
+    assert json.loads(cluster.cli("put", key, "--event-time", f"{exact}ns", "--json", input="x").stdout)["object_time_ns"] == str(exact)
 
     for at, count in (number, 1), (number - 1, 0):
         assert (http.get(key, f"?clock=object&at={at}").status == 200) == count

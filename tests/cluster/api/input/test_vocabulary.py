@@ -15,7 +15,7 @@ def store():
     with Mixed(nodes=1) as cluster:
         cluster.wait_level(LEVEL)
         for value, hour in (2, "06"), (1, "05"):  # the two clocks order these differently
-            cluster.cli("put", "barn/a", "--object-time", f"2024-03-01T{hour}:00:00Z", input=str(value))
+            cluster.cli("put", "barn/a", "--event-time", f"2024-03-01T{hour}:00:00Z", input=str(value))
         cluster.cli("put", "barnyard", input="9")
         yield cluster
 
@@ -24,15 +24,19 @@ def documents(store, *arguments):
     return [json.loads(line) for line in store.cli(*arguments, "--json").stdout.splitlines()]
 
 
-@pytest.mark.parametrize(("clock", "latest"), [("commit", 2), ("platform", 2), ("event", 1), ("object", 1)])
-def test_each_clock_has_both_of_its_names(store, clock, latest):
-    http, value = store.http(), 3 - latest
+@pytest.mark.parametrize(("clock", "latest"), [("commit", 2), ("event", 1)])
+def test_the_cli_reads_by_each_clock(store, clock, latest):
+    value = 3 - latest
     assert store.cli("get", "barn/a", "--clock", clock).stdout == str(value)
     for command in ("ls", "barn/"), ("history", "barn/a"):
         assert int(documents(store, *command, "--clock", clock)[-1]["version"]) == latest
     assert int(documents(store, "snapshot", "barn/a", "--clock", clock)[0]["objects"][0]["version"]) == latest
     assert documents(store, "aggregate", "barn/a", "--step", "1d", "--clock", clock)[-1]["last"] == value
 
+
+@pytest.mark.parametrize(("clock", "latest"), [("commit", 2), ("platform", 2), ("event", 1), ("object", 1)])
+def test_each_clock_has_both_of_its_names(store, clock, latest):
+    http, value = store.http(), 3 - latest
     assert http.call("GET", f"/v1/objects/barn/a?clock={clock}").json == value
     assert int(http.call("GET", f"/v1/objects?prefix=barn/&clock={clock}").json["objects"][0]["version"]) == latest
     assert int(http.call("GET", f"/v1/history/barn/a?clock={clock}").json["versions"][-1]["version"]) == latest

@@ -108,12 +108,6 @@ def test_a_wrong_scheme_is_named(cluster):
     assert "scheme and port" in run_cli("ls", url=cluster.url.replace("http", "https"), status=FAILURE).stderr
 
 
-def test_a_current_gateway_needs_no_probe(bare):
-    for command in ("pool", "ls"), ("ls",), ("cluster",):
-        run_cli(*command, url=bare.url)
-    assert not [each for each in bare.requests() if "OPTIONS" in each]
-
-
 def test_a_released_gateway_is_recognized(released_7):
     with Mixed(released_7, released_7, nodes=1) as old, sluice.Client(old.url, timeout=60) as client:
         for _ in range(2):
@@ -126,11 +120,8 @@ def test_a_released_gateway_is_recognized(released_7):
         old.cli("pool", "put", "bell", "--kind", "trigger", "--shards", 1)
         old.cli("put", "bell/door", input="ring")
         old.cli("pool", "set", "/", "--lateness", "2s")
-        cors = 'default_type application/json; if ($request_method = OPTIONS) { add_header Access-Control-Allow-Methods *; return 200 "{}"; }'
-        for directives in "", cors:
-            with Nginx(old.url, directives=directives) as nginx, sluice.Client(nginx.url, timeout=60) as proxied:
-                assert "bell" in run_cli("pool", "ls", url=nginx.url).stdout
-                assert proxied.request("GET", "/v1/pools/bell")["kind"] == "trigger"
+        assert "bell" in old.cli("pool", "ls").stdout
+        assert client.request("GET", "/v1/pools/bell")["kind"] == "trigger"
         client.put("k", b"39")
         assert client.head("k").size == 2
         client.delete("k")

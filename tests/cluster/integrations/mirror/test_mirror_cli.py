@@ -28,6 +28,7 @@ class Recorder(http.server.BaseHTTPRequestHandler):
         self.server.requests.append({"path": self.path, "timeout": self.headers["Sluice-Timeout"], "body": json.loads(body or "null")})
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
+        self.send_header("Sluice-Gateway", "true")
         self.end_headers()
         self.wfile.write(json.dumps({"mirrors": [STATUS]} if self.path == "/v1/mirrors" else STATUS).encode())
 
@@ -100,7 +101,7 @@ def test_wrong_usage_names_the_cause(stub):
     assert "must be UTF-8" in add(stub, "--into", os.fsdecode(b"caf\xe9/"), status=2).stderr
     assert "--prefix is missing" in run_cli("mirror", "add", "new", "--to", stub.url, url=stub.url, status=2).stderr
     assert "NAME" in run_cli("mirror", "rm", "", url=stub.url, status=2).stderr
-    assert "platform or object" in run_cli("history", "key", "--clock", "source", url=stub.url, status=2).stderr
+    assert "commit or event" in run_cli("history", "key", "--clock", "source", url=stub.url, status=2).stderr
     assert not stub.requests
 
 
@@ -143,7 +144,7 @@ def test_ls_groups_keys_as_it_does_at_the_source(store, options):
     def listed(prefix, clock):
         return store.cli("ls", prefix, "--delimiter", "/", "--at", store.then, "--clock", clock, *options.format(prefix).split()).stdout.replace(prefix, "")
 
-    assert listed("sites/north/", "source") == listed("barn/", "platform") != ""
+    assert listed("sites/north/", "source") == listed("barn/", "commit") != ""
 
 
 def test_a_read_that_times_out_names_the_mirror(store):

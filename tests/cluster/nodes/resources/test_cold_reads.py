@@ -124,7 +124,7 @@ def test_reads_give_the_same_results_even_if_the_kernel_caches_nothing(store):
     assert set(store.reads("fetch")) == {".sst", ".blob", ".values"}
 
 
-@pytest.mark.parametrize("clock", ["platform", "object"])
+@pytest.mark.parametrize("clock", ["commit", "event"])
 def test_aggregates_leave_the_disk_to_other_threads(store, clock):
     def aggregate():
         return store.cluster.cli("aggregate", "--prefix", "old/", "--step", "1d", "--clock", clock, "--at", store.time, "--json").stdout

@@ -4,7 +4,7 @@ import signal
 
 import numpy
 import pytest
-from harness import Empty
+from harness import BUILD, Empty
 from mixed import Released, upgrade
 
 from video import encode, reference
@@ -14,8 +14,9 @@ START = 1_709_251_200
 
 
 def history(cluster):
+    clock = "event" if cluster.build == BUILD else "object"
     commands = [("history", "barn/1", "--json"), ("history", "cams/yard", "--label", "video-index=0", "--json"),
-                ("aggregate", "barn/2", "--member", "count", "--step", "1h", "--clock", "object"), ("export", "barn/")]
+                ("aggregate", "barn/2", "--member", "count", "--step", "1h", "--clock", clock), ("export", "barn/")]
     return [cluster.cli(*command, "--timeout", 60).stdout for command in commands]
 
 

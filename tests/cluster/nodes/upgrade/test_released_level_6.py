@@ -19,7 +19,7 @@ def bulk(cluster, seconds, factor, query=""):
 
 
 def contents(cluster):
-    commands = [("export", "barn/"), ("get", "barn/0"), ("aggregate", "barn/1", "--member", "c1", "--step", "1m", "--clock", "object"), ("get", "gate/a")]
+    commands = [("export", "barn/"), ("get", "barn/0"), ("aggregate", "barn/1", "--member", "c1", "--step", "1m", "--clock", "event"), ("get", "gate/a")]
     pool = ok(cluster.http().call("GET", "/v1/pools/gate")).json
     return [cluster.cli(*command, "--timeout", 60).stdout for command in commands] + [pool["retention"]]
 

@@ -52,7 +52,7 @@ def test_a_purged_key_can_be_imported_again(cluster):
 def test_a_live_writer_after_a_purge_leaves_the_past_gone(cluster):
     run_import(cluster, "live/a", range(10))
     cluster.cli("purge", "live/a")
-    cluster.cli("put", "live/a", "--object-time", "-5s", input="1")
+    cluster.cli("put", "live/a", "--event-time", "-5s", input="1")
     assert cluster.http().get("live/a", f"?clock=object&at={START + 5 * SECOND}").status == 410
 
 
@@ -86,7 +86,7 @@ def test_a_repeated_import_does_not_replace_new_rows_with_removed_ones(cluster):
     assert json.loads(again.stdout) == {"stored": 2, "skipped": 50, "ignored": 0}
     assert "skipped 45 rows" in again.stderr and exported(cluster, "short/a")[-5:] == [47, 48, 49, 50, 51]
     assert json.loads(run_import(cluster, "short/a", range(-10, 0)).stdout)["skipped"] == 10  # an older file
-    assert json.loads(run_import(cluster, "short/a", range(52), "--store-removed").stdout)["stored"] >= 45
+    assert json.loads(run_import(cluster, "short/a", range(52), "--evict").stdout)["stored"] >= 45
 
 
 @pytest.mark.deep

@@ -135,7 +135,7 @@ def exported(cluster, *arguments):
 
 def test_the_cli_lists_and_exports_a_range(site):
     bounds = "--from", "2024-03-01T00:00:07Z", "--to", "2024-03-01T00:00:14Z", "--label", "class=cow"
-    heading, *lines = site.cli("history", "plain/", "--clock", "object", *bounds).stdout.splitlines()
+    heading, *lines = site.cli("history", "plain/", "--clock", "event", *bounds).stdout.splitlines()
     assert heading.split() == ["KEY", "VERSION", "WHAT", "SIZE", "TYPE", "EVENT-TIME"]
     assert sorted(line.split()[0] for line in lines) == sorted(["plain/s1", "plain/s10", "plain/s2"] * 2)
     assert sorted(exported(site, "plain/", *bounds)) == [7, 7, 7, 14, 14, 14]

@@ -45,7 +45,7 @@ def test_patches_and_default_types_count_but_images_do_not(cluster, client, pool
 def test_the_cli_prints_exact_json_also_for_a_time_beyond_2262(cluster, client, pool):
     client.put(pool, 0.1 + 0.2, event_time=T0)
     assert cluster.http().put(pool, b"1", Sluice_Object_Time=str(2**63)).status < 300
-    command = ["aggregate", pool, "--step", "1h", "--clock", "object", "--json"]
+    command = ["aggregate", pool, "--step", "1h", "--clock", "event", "--json"]
     assert [(each["start"][:4], each["max"]) for each in map(json.loads, cluster.cli(*command).stdout.splitlines())] == [("2023", 0.1 + 0.2), ("2262", 1)]
     assert f"version 2 of {pool} has an event time after" in cluster.http().call("GET", f"/v1/columns/{pool}?clock=object").json["detail"]
 

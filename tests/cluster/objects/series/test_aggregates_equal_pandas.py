@@ -103,7 +103,7 @@ def test_aggregates_equal_those_of_pandas(cluster, client, pool, rounds, queries
     wait_for(lambda: all(len(list(client.history(key))) == kept for key in keys), 60, "retention removes nothing")
     for clock in CLOCKS:
         compare(client, pool, log[log.version > log.version.max() - kept], draw, clock, bounded=False)
-        command = ["aggregate", "--prefix", f"{pool}/", "--step", "1h", "--member", "t", "--clock", CLOCKS[clock], "--json"]
+        command = ["aggregate", "--prefix", f"{pool}/", "--step", "1h", "--member", "t", "--clock", clock, "--json"]
         cluster.cli(*command, "--from", start - 500 * MINUTE, status=3)
         partial = cluster.cli(*command, "--from", start - 500 * MINUTE, "--gaps")
         assert f"{pool}/b: versions after --from may have been removed" in partial.stderr

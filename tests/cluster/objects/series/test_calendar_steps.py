@@ -101,7 +101,7 @@ def test_an_origin_is_a_local_time(client, meter, step, origin, period, hours):
 
 def test_the_cli_and_grpc_start_again_for_each_key(cluster, client, meter):
     expected = used(meter).tz_convert("Asia/Kolkata").resample("MS").sum().tolist() * 2
-    command = ["aggregate", "--prefix", "meters/", "--step", "1mo", "--time-zone", "Asia/Kolkata", "--increase", "--clock", "object"]
+    command = ["aggregate", "--prefix", "meters/", "--step", "1mo", "--time-zone", "Asia/Kolkata", "--increase", "--clock", "event"]
     assert [json.loads(line)["increase"] for line in cluster.cli(*command, "--json").stdout.splitlines()] == expected
     row = dict(zip(*map(str.split, cluster.cli(*command).stdout.splitlines()[:2]), strict=True))
     assert (row["START"], row["INCREASE"]) == ("2010-12-01T00:00:00+05:30", str(expected[0]))
