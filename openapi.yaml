@@ -194,7 +194,7 @@ paths:
           description: >-
             Copy the value of this key, which needs the read role; the body must be empty. The copy keeps the source's
             content type with its encoding, labels and event time, unless the request has that header. An empty
-            Sluice-Labels means no labels. A missing source returns 404. Needs cluster level 4.
+            Sluice-Labels means no labels. A missing source returns 404.
           schema: {type: string}
         - {name: copy_version, in: query, description: "With `copy`: the source's version as N or EPOCH.N, instead of the latest. One that is no longer kept returns 410.", schema: {type: string}}
         - $ref: "#/components/parameters/Labels"
@@ -386,12 +386,12 @@ paths:
       summary: Begins a resumable upload, which a put of the same key commits.
       description: >-
         Any gateway can continue it. All operations on an upload need the `write` role for its key. It expires after an
-        hour without new bytes. A volatile or trigger pool, or a cluster below level 4, returns 413.
+        hour without new bytes. A volatile or trigger pool returns 413.
       parameters:
         - name: trial
           in: query
           description: >-
-            From cluster level 7, accept a key in a volatile pool, so that lambdas can try a value of up to 64 MiB. The
+            Accept a key in a volatile pool, so that lambdas can try a value of up to 64 MiB. The
             upload itself is on disk until it is aborted or expires.
           schema: {type: boolean, default: false}
       responses:
@@ -456,7 +456,7 @@ paths:
       tags: [objects]
       operationId: tryUpload
       summary: Lets the lambdas that declare the key as a resource load a complete upload before it is committed.
-      description: Repeat it at least every 10 seconds. The results are in each lambda's `nodes[].resources`. Needs cluster level 7.
+      description: Repeat it at least every 10 seconds. The results are in each lambda's `nodes[].resources`.
       parameters:
         - *upload_id
         - {name: step, in: query, required: true, description: "`hold`: only new versions of lambdas load it, and they do not take over until the end. `try`: the versions that serve load it too. `end`: it has been committed or given up.", schema: {type: string, enum: [hold, try, end]}}
@@ -589,7 +589,7 @@ paths:
         - {name: limit, in: query, description: "Maximum number of versions. Without it, a page has up to 1,000 and a stream has no limit.", schema: {type: integer, minimum: 1, maximum: 10000}}
         - {name: order, in: query, schema: {enum: [asc, desc], default: asc}}
         - {name: step, in: query, description: "Subsample: send only the versions that are current at `from`, `from` + `step`, and so on up to `to`, each once. The first can be older than `from`. In nanoseconds. Needs a stream, and both bounds as times; excludes `order=desc` and `cursor`.", schema: {type: integer, format: int64, minimum: 1}}
-        - {name: known, in: query, description: "With `clock=object`, show the readings as they were known at this commit timestamp, before later writes and corrections. Repeat it with a cursor. Needs cluster level 6.", schema: {type: string}}
+        - {name: known, in: query, description: "With `clock=object`, show the readings as they were known at this commit timestamp, before later writes and corrections. Repeat it with a cursor.", schema: {type: string}}
         - {name: versions, in: query, description: "Send only these versions and ranges, such as `1,5,10-20`, in this order. Each range is read as with `from` and `to`. Needs a stream; excludes `from`, `to`, `step`, `clock=object`, `order=desc` and `cursor`.", schema: {type: string, pattern: "^[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*$"}}
         - $ref: "#/components/parameters/Cursor"
         - {name: data, in: query, description: "Include the values. Requires `Accept: multipart/mixed` or `application/x-ndjson`.", schema: {type: boolean, default: false}}
@@ -628,7 +628,7 @@ paths:
       tags: [objects]
       operationId: aggregateKey
       summary: Computes statistics of a key's numbers for each step of time.
-      description: See docs/guides/history/aggregates.md. Needs cluster level 5.
+      description: See docs/guides/history/aggregates.md.
       parameters:
         - $ref: "#/components/parameters/Step"
         - $ref: "#/components/parameters/StepOrigin"
@@ -714,7 +714,7 @@ paths:
       summary: Reads a key's history of numbers or JSON as arrays. Used by Python's tensors.
       description: |
         Each version is a row. Values must be uncompressed JSON or numbers as text, with at most
-        64 KiB and 256 distinct members; otherwise the response is 422. Needs cluster level 5. All is little-endian:
+        64 KiB and 256 distinct members; otherwise the response is 422. All is little-endian:
 
         - A page is the size of its cursor (u32), the size of its data (u32), the data, and the cursor.
         - The data is a series of blocks. A block has its numbers of rows and of columns (u32 each), the rows' times
@@ -765,7 +765,6 @@ paths:
         A result is uncompressed JSON of at most 64 KiB, as in docs/guides/console.md. An event comes in parts if it
         spans pages, if its label is spelled with different escapes, or among hundreds of labels. Join the parts that
         are at most `pause` apart. By event time, late results need `late_since`, unless only their lambda lagged.
-        Needs cluster level 6.
       parameters:
         - {name: only, in: query, description: "Only the events of this label. Values without it are not parsed, so a rare one is found sooner.", schema: {type: string}}
         - {name: late_since, in: query, description: "With `clock=object`, read only the late versions that were committed at this time or later; 1 selects all. Events then come in parts and in any order. In a pool with a lateness, this visits every version that was committed since both this time and `from`.", schema: {type: string}}
@@ -837,8 +836,7 @@ paths:
       summary: Writes an object, and returns the first one under a prefix that lambdas put in response.
       description: >-
         An error with a `reason` means that the write was applied, but has no result. A retry with the same
-        Idempotency-Key gets the same result, except in trigger pools. Needs the read role for `result`, and cluster
-        level 6.
+        Idempotency-Key gets the same result, except in trigger pools. Needs the read role for `result`.
       parameters:
         - $ref: "#/components/parameters/Key"
         - {name: result, in: query, required: true, description: The prefix under which the pipeline puts its result., schema: {type: string, minLength: 1}}
@@ -884,7 +882,7 @@ paths:
       tags: [objects]
       operationId: getCause
       summary: Says who wrote a version and, for a lambda's write, which code ran, on which event, and what it read.
-      description: Follow `event` to reach the client's write. The response names only keys that the token may read and lambdas that it may see. Needs cluster level 4.
+      description: Follow `event` to reach the client's write. The response names only keys that the token may read and lambdas that it may see.
       parameters:
         - $ref: "#/components/parameters/Key"
         - {name: version, in: query, description: "The version, which may be a deletion. The default is the latest.", schema: {type: integer, format: int64, minimum: 1}}
@@ -911,7 +909,7 @@ paths:
       tags: [objects]
       operationId: purgeObject
       summary: Deletes an object together with all of its versions, for good.
-      description: Leaves one tombstone; reads of earlier versions then return 410. Needs the admin role for the key, and cluster level 4. Returns 409 while a hold keeps one of the key's values, or if the shard remembers 32,768 purged keys.
+      description: Leaves one tombstone; reads of earlier versions then return 410. Needs the admin role for the key. Returns 409 while a hold keeps one of the key's values, or if the shard remembers 32,768 purged keys.
       parameters:
         - $ref: "#/components/parameters/Key"
         - $ref: "#/components/parameters/Timeout"
@@ -944,7 +942,7 @@ paths:
       tags: [objects]
       operationId: withdraw
       summary: Supersedes a key's readings in a range of event times.
-      description: Reads at earlier commit timestamps still show them. If the current value is among them, the newest remaining reading takes its place, or the key is deleted. Needs at least one bound, and cluster level 6. Returns 409 for a deleted key that has such readings.
+      description: Reads at earlier commit timestamps still show them. If the current value is among them, the newest remaining reading takes its place, or the key is deleted. Needs at least one bound. Returns 409 for a deleted key that has such readings.
       parameters:
         - $ref: "#/components/parameters/Key"
         - {name: from, in: query, description: Earliest event time., schema: {type: string}}
@@ -985,7 +983,7 @@ paths:
       summary: Reserves a key for a holder, or renews that holder's reservation.
       description: >-
         A reservation is advisory: it says nothing about the object and blocks no write. Returns 409 if another holder
-        has the key, and 429 if there are too many reservations. Needs the write role for the key, and cluster level 4.
+        has the key, and 429 if there are too many reservations. Needs the write role for the key.
       parameters:
         - {name: seconds, in: query, description: "How long the reservation lasts, in cluster time.", schema: {type: integer, minimum: 1, maximum: 300, default: 30}}
       responses:
@@ -1011,7 +1009,7 @@ paths:
       tags: [objects]
       operationId: deleteReservation
       summary: Ends a holder's reservation of a key.
-      description: Never ends another holder's reservation. Needs the write role for the key, and cluster level 4.
+      description: Never ends another holder's reservation. Needs the write role for the key.
       responses:
         "200":
           description: The holder does not have the key any more.
@@ -1046,7 +1044,7 @@ paths:
         - {name: to, in: query, description: Inclusive end time; the default is now., schema: {type: string}}
         - {name: object_from, in: query, description: "Only versions with this event time or a later one, also late ones. The order stays that of the commits. Repeat it with a cursor.", schema: {type: string}}
         - {name: object_to, in: query, description: "The same for the latest event time, inclusive.", schema: {type: string}}
-        - {name: exact, in: query, description: "`prefix` is a whole key. Needs cluster level 6.", schema: {type: boolean, default: false}}
+        - {name: exact, in: query, description: "`prefix` is a whole key.", schema: {type: boolean, default: false}}
         - {name: limit, in: query, description: "Maximum number of versions. Without it, a page has up to 1,000 and a stream has no limit.", schema: {type: integer, minimum: 1, maximum: 10000}}
         - $ref: "#/components/parameters/Cursor"
         - {name: data, in: query, description: "Include the values. Requires `Accept: multipart/mixed` or `application/x-ndjson`.", schema: {type: boolean, default: false}}
@@ -1252,8 +1250,8 @@ paths:
       description: >-
         Records are stored while the body arrives, so an error can leave some of them stored. A record is skipped if its
         key has a reading with that event time and value; `Idempotency-Key` covers records without an event time. The
-        timeout applies to each step. A body with a digest is verified first, and must fit the gateway's memory. Needs
-        cluster level 5. From level 6, a record that is older than its key's current value does not replace it.
+        timeout applies to each step. A body with a digest is verified first, and must fit the gateway's memory.
+        A record that is older than its key's current value does not replace it.
       parameters:
         - $ref: "#/components/parameters/BulkBackfill"
         - $ref: "#/components/parameters/BulkReplace"
@@ -1411,7 +1409,7 @@ paths:
       description: >-
         A put is applied only if the previous put of its key was. An invalid or forbidden put refuses the whole request,
         with a `detail` that begins with `puts[INDEX]`. Each put counts as a request toward rate quotas. The body has at
-        most 1 MiB. A put waits for the previous one of its key below cluster level 6, or if it has about 256 KiB or more.
+        most 1 MiB. A put waits for the previous one of its key if it has about 256 KiB or more.
       parameters:
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/After"
@@ -1604,7 +1602,7 @@ paths:
       summary: Changes only the named members of an existing pool's policy.
       description: >-
         The body is a JSON merge patch (RFC 7396) of a `Policy`: `retention` and `deltas` are merged member by member, and
-        null returns a member to its default. Concurrent patches do not undo each other. Needs cluster level 5.
+        null returns a member to its default. Concurrent patches do not undo each other.
         Only a patch changes `replicas`. The copies move after the response, which is 409 if too few nodes have free
         space for them, or if a shard could lose its quorum or its only good copy.
       requestBody:
@@ -1687,7 +1685,7 @@ paths:
       tags: [pools]
       operationId: putQuota
       summary: Creates a quota, or changes the limits that it names. Needs the admin role for a prefix above it.
-      description: Waits up to two seconds for the nodes to count existing data. 409 means that the cluster has 256 quotas, or is below level 4.
+      description: Waits up to two seconds for the nodes to count existing data. 409 means that the cluster has 256 quotas.
       requestBody:
         required: true
         content:
@@ -1745,7 +1743,7 @@ paths:
       tags: [inputs]
       operationId: putHeartbeat
       summary: Says that an input works, or why it does not. The first heartbeat creates the input.
-      description: 507 (`quota_exceeded`) means that the cluster has 10,000 such inputs. It needs cluster level 4.
+      description: 507 (`quota_exceeded`) means that the cluster has 10,000 such inputs.
       requestBody:
         required: true
         content:
@@ -1812,7 +1810,7 @@ paths:
       description: >-
         It applies to each pool that has the name among its `sources`, if the token may write the whole pool. Send it only
         after the store has acknowledged all of those writes, because any that follow are late. An earlier time than the
-        last one changes nothing, so a retry is safe. 404 means that there is no such pool. It needs cluster level 7.
+        last one changes nothing, so a retry is safe. 404 means that there is no such pool.
       parameters:
         - {name: name, in: path, required: true, description: "The source's name, as the pool lists it.", schema: {type: string}}
         - {name: until, in: query, required: true, description: "The event time; a number without a unit is nanoseconds. A time up to a minute ahead counts as the present, and a later one is refused.", schema: {$ref: "#/components/schemas/TimeText"}, example: "2026-11-23T03:40:00Z"}
@@ -1868,7 +1866,7 @@ paths:
       tags: [inputs]
       operationId: putExpectation
       summary: Creates an expectation, or changes the options that it names.
-      description: 409 means that the cluster has 256 expectations. It needs cluster level 4.
+      description: 409 means that the cluster has 256 expectations.
       requestBody:
         required: true
         content:
@@ -1948,8 +1946,8 @@ paths:
       summary: Adds a mirror that this cluster runs, or changes the members that it names. Needs the admin role for all keys.
       description: >-
         The gateway calls the other cluster, so allow for the link with a timeout such as `30s`. A mirror's direction and
-        prefixes cannot change. Null resets an option, and another URL keeps neither `token` nor `ca`. The target prefix must have no other mirror and, without `resume`, no objects. Both
-        clusters need level 4. 422 means that the other gateway refused the request or is not trusted, and 503 can mean
+        prefixes cannot change. Null resets an option, and another URL keeps neither `token` nor `ca`. The target prefix must have no other mirror and, without `resume`, no objects.
+        The target must run 0.7.0 or later. 422 means that the other gateway refused the request or is not trusted, and 503 can mean
         that it is unreachable.
       requestBody:
         required: true
@@ -2157,7 +2155,7 @@ paths:
       operationId: uploadLambda
       summary: >-
         Uploads a shared object, Python source, C source, or a bundle as a zip archive. A node validates it in a temporary
-        process before it runs. C source needs nodes with `--allow-compiler`. Bundles need cluster level 4. A new
+        process before it runs. C source needs nodes with `--allow-compiler`. A new
         version keeps the settings that its manifest omits; null returns one to its default.
       parameters:
         - {name: name, in: query, description: "The lambda's name. Required if the body is the file alone. Default: the manifest's name, or else that in an uploaded bundle's sluice.json, or else the file name or the last part of the object's key, without .so, .py, .c or .zip.", schema: {$ref: "#/components/schemas/LambdaName"}}
@@ -2535,7 +2533,7 @@ paths:
     post:
       tags: [lambdas]
       operationId: cancelBackfill
-      summary: Ends a lambda's backfill. New events continue. Needs cluster level 6.
+      summary: Ends a lambda's backfill. New events continue.
       responses:
         "200": {description: The lambda's new state., content: {application/json: {schema: {$ref: "#/components/schemas/LambdaEnabled"}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -2795,7 +2793,7 @@ paths:
     post:
       tags: [cluster]
       operationId: preview
-      summary: Checks a list of changes without making them, each as if the earlier ones had been made. Needs cluster level 6.
+      summary: Checks a list of changes without making them, each as if the earlier ones had been made.
       description: >-
         `sluice apply` uses this. Each entry needs the role of its change. A preview runs no code, and does not look at
         stored objects.
@@ -2862,7 +2860,7 @@ paths:
                 required: [cluster, level, nodes, shards, map_group]
                 properties:
                   cluster: {description: The cluster's identity., type: string}
-                  level: {description: The cluster level. It rises automatically once all nodes support a higher one., type: integer}
+                  level: {description: The version of the features and stored formats that all nodes support. It rises automatically after an upgrade., type: integer}
                   map_epoch: {type: integer}
                   map_leader: {type: integer}
                   balancing: {description: "Replicas move by bytes, and leaders by load.", type: boolean}
@@ -2879,7 +2877,7 @@ paths:
                         reachable: {type: boolean}
                         error: {description: "Why the node did not respond, if the gateway knows.", type: string}
                         last_seen_ms: {description: "Only if the node did not respond: the time since its last message to this gateway.", type: integer}
-                        version: {description: The node's release. Older releases do not report it., type: string}
+                        version: {description: The node's release., type: string}
                         commit: {description: "The commit that the node was built from, or `unknown`. Reported from 0.6.0 on.", type: string}
                         incarnation: {description: A decimal number that rises with each start of the node., type: string}
                         uptime_ms: {type: integer}
@@ -2911,7 +2909,7 @@ paths:
                         replace_after_ms: {description: "The absence after which a node counts as dead, as this node knows it; null: never.", type: [integer, "null"]}
                         role: {description: A compute node holds no replicas., enum: [storage, compute]}
                         labels: {type: object, additionalProperties: {type: string}, examples: [{gpu: a100, site: barn}]}
-                        levels: {description: The lowest and highest cluster level that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}
+                        levels: {description: The lowest and highest `level` that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}
                         addresses: {$ref: "#/components/schemas/NodeAddresses"}
                         transport: {description: How the gateway is connected to the node; absent if it is not., enum: [shm, tcp, verbs]}
                         activities:
@@ -2941,7 +2939,7 @@ paths:
                             lead_ms: {description: Cluster time minus the cluster's wall clock., type: integer}
                         rebuilding: {description: The node has lost data and does not vote in some shard yet., type: boolean}
                         refill:
-                          description: Only while the node is being sent data that it lacks. Leaders of an earlier release do not report their part.
+                          description: Only while the node is being sent data that it lacks.
                           type: object
                           required: [shards, sent_bytes, left_bytes, bytes_per_second]
                           properties:
@@ -2963,7 +2961,7 @@ paths:
                             min_free_bytes: {description: "The free disk space below which the node refuses writes, from its `--free-percent`.", type: string}
                             whole: {description: "The node is healthy: its replicas hold all the data that they should.", type: boolean}
                             conversion:
-                              description: Present while the node converts data from before cluster level 6.
+                              description: Present while the node converts data from before 0.6.0.
                               type: object
                               properties:
                                 state: {description: "`indexing` is the last pass. `paused`: too little space is free. `stopped`: the node found corruption.", enum: [running, indexing, paused, stopped]}
@@ -3115,7 +3113,7 @@ paths:
     post:
       tags: [operation]
       operationId: enableBalancing
-      summary: Lets replicas move to emptier disks, and leadership to less busy nodes. Needs cluster level 6.
+      summary: Lets replicas move to emptier disks, and leadership to less busy nodes.
       parameters:
         - $ref: "#/components/parameters/Timeout"
       responses:
@@ -3342,14 +3340,14 @@ components:
     SeriesFrom: {name: from, in: query, description: Inclusive start time. The default is all that is retained., schema: {$ref: "#/components/schemas/TimeText"}}
     SeriesTo: {name: to, in: query, description: Inclusive end time., schema: {$ref: "#/components/schemas/TimeText"}}
     SeriesAt: {name: at, in: query, description: "Ignore versions that were committed after this time, whatever the clock. The default is now. A cursor keeps it.", schema: {$ref: "#/components/schemas/TimeText"}}
-    Step: {name: step, in: query, required: true, description: "The length of a step, with one of the units `ns`, `us`, `ms`, `s`, `m`, `h` and `d`. From cluster level 6, also whole weeks (`w`, from Monday), months (`mo`) or years (`y`).", schema: {type: string}, example: 1h}
+    Step: {name: step, in: query, required: true, description: "The length of a step, with one of the units `ns`, `us`, `ms`, `s`, `m`, `h` and `d`. It can also be whole weeks (`w`, from Monday), months (`mo`) or years (`y`).", schema: {type: string}, example: 1h}
     StepOrigin: {name: origin, in: query, description: "A time at which a step starts. The default is the start of 1970 in the time zone.", schema: {$ref: "#/components/schemas/TimeText"}}
-    StepZone: {name: time_zone, in: query, description: "The steps follow the clocks of this zone: a name of tzdata, or an offset such as `+05:30`. The default is UTC. Needs cluster level 6.", schema: {type: string}, example: Europe/Berlin}
-    StepResets: {name: resets, in: query, description: "With `increase`: which falls are resets to 0. `auto`, the default, ignores glitches, and `never` suits a meter that can run backward. Needs cluster level 7.", schema: {type: string, enum: [auto, always, never]}}
-    StepIncrease: {name: increase, in: query, description: "Also compute the increase of a counter. Needs cluster level 6.", schema: {type: boolean, default: false}}
+    StepZone: {name: time_zone, in: query, description: "The steps follow the clocks of this zone: a name of tzdata, or an offset such as `+05:30`. The default is UTC.", schema: {type: string}, example: Europe/Berlin}
+    StepResets: {name: resets, in: query, description: "With `increase`: which falls are resets to 0. `auto`, the default, ignores glitches, and `never` suits a meter that can run backward.", schema: {type: string, enum: [auto, always, never]}}
+    StepIncrease: {name: increase, in: query, description: "Also compute the increase of a counter.", schema: {type: boolean, default: false}}
     StepGaps: {name: gaps, in: query, description: "If versions after `from` have been removed, mark the series as `incomplete`, instead of 410.", schema: {type: boolean, default: false}}
     BulkBackfill: {name: backfill, in: query, description: "Store event times that the pool's lateness does not allow, instead of returning 422. This changes final results, and needs the admin role for the keys.", schema: {type: boolean, default: false}}
-    BulkReplace: {name: replace, in: query, description: "Records supersede their key's other readings of the same event time. Needs cluster level 6.", schema: {type: boolean, default: false}}
+    BulkReplace: {name: replace, in: query, description: "Records supersede their key's other readings of the same event time.", schema: {type: boolean, default: false}}
     BulkEvict: {name: evict, in: query, description: "Store old records even if retention then removes newer readings, instead of leaving them out or returning 422.", schema: {type: boolean, default: false}}
     PointUser: {name: u, in: query, description: "Ignored, because the token names its subject.", schema: {type: string}}
     PointPrecision: {name: precision, in: query, description: "The unit of the timestamps: `ns` or `n`, `us` or `u`, `ms`, `s`, `m` or `h`. By default they are bare event times.", schema: {type: string}, example: s}
@@ -3375,10 +3373,10 @@ components:
     IdempotencyKey: {name: Idempotency-Key, in: header, description: "A retry with the same key is applied once and gets the first response. Keys are remembered for at least 15 minutes. Reusing a key for a different request returns 422. With this header, a condition must be one entity tag or `*`.", schema: {type: string, minLength: 1, maxLength: 255}}
     ObjectTime: {name: Sluice-Object-Time, in: header, description: "The event time, such as when a sensor took the reading.", schema: {$ref: "#/components/schemas/TimeText"}}
     Labels: {name: Sluice-Labels, in: header, description: "The version's labels, as `name=value` pairs between commas with percent-encoded values. The limits are those of the schema `Labels`. A patch without this header keeps the object's labels, and one with it replaces them all.", schema: {type: string}, example: "cow=2716, name=Zo%C3%AB"}
-    Label: {name: label, in: query, description: "Only versions whose labels meet all of these requirements: `name=value`, `name!=value`, `name` or `!name`. At most 1,024 bytes in all. A watch still sends every delete. A page can be empty and have a cursor. Needs cluster level 4.", schema: {type: array, maxItems: 32, items: {type: string}}, example: [cow=2716]}
+    Label: {name: label, in: query, description: "Only versions whose labels meet all of these requirements: `name=value`, `name!=value`, `name` or `!name`. At most 1,024 bytes in all. A watch still sends every delete. A page can be empty and have a cursor.", schema: {type: array, maxItems: 32, items: {type: string}}, example: [cow=2716]}
     ContentDigest: {name: Content-Digest, in: header, description: "Digests of the body (RFC 9530), such as `sha-256=:BASE64:`. The gateway checks `sha-256`, `sha-512` and `md5`, and ignores other algorithms.", schema: {type: string}}
     ContentMD5: {name: Content-MD5, in: header, description: The MD5 of the body in base64 (RFC 1864)., schema: {type: string}}
-    Traceparent: {name: traceparent, in: header, description: "A W3C trace context. It is stored with the version, sent to watchers and inherited by lambdas' writes. It is ignored if it is malformed or repeated, if the content type is longer than 229 bytes, or below cluster level 3.", schema: {type: string}, example: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01}
+    Traceparent: {name: traceparent, in: header, description: "A W3C trace context. It is stored with the version, sent to watchers and inherited by lambdas' writes. It is ignored if it is malformed or repeated, or if the content type is longer than 229 bytes.", schema: {type: string}, example: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01}
 
   headers:
     ETag: {description: "`\"VERSION\"`; `\"EPOCH.VERSION\"` after a restore, a pool removal, or a volatile pool's loss of memory. A tag never stands for two values of a key.", schema: {type: string, pattern: "^\"([0-9]+\\.)?[0-9]+\"$"}}
@@ -3506,7 +3504,7 @@ components:
         token: {description: A token of the other cluster., type: string, writeOnly: true}
         ca: {description: "CA certificates to trust for the URL, in PEM. The default is the system's.", type: string, maxLength: 16384, writeOnly: true}
         resume: {description: "Accept a target prefix that has objects of the same source. As the only member, it starts an existing mirror again after a restore, and the target keeps the keys that a restored source lacks.", type: boolean, default: false}
-        paused: {description: "Store a new mirror without calling the other cluster, as a restore does. Needs cluster level 5.", type: boolean, default: false}
+        paused: {description: "Store a new mirror without calling the other cluster, as a restore does.", type: boolean, default: false}
         dry_run: {description: "Check the definition, and if it differs from the stored one, that the other gateway accepts the token. Change nothing.", type: boolean, default: false}
         replaces: {description: "With `paused`: the other cluster's end, NAME@ID, that resuming removes.", type: string, writeOnly: true}
         history: {description: "If false, begin with the present objects.", type: boolean, default: true}
@@ -3714,7 +3712,7 @@ components:
     Labels:
       description: >-
         User metadata of a version; left out if it has none. Names and values have at most 1,024 bytes in all, counting
-        two more for each label. Values have no control characters. Labels need cluster level 4. A version has at most
+        two more for each label. Values have no control characters. A version has at most
         32, and beyond these limits the `sluice/source-time` that a mirror adds.
       type: object
       maxProperties: 33
@@ -3810,7 +3808,7 @@ components:
         watch_cursor: {description: A cursor from which a watch continues without a gap., type: string}
         gaps: {type: array, items: {$ref: "#/components/schemas/Gap"}}
     Gap:
-      description: A pool whose versions up to a time may be missing from the result. Gaps need cluster level 5.
+      description: A pool whose versions up to a time may be missing from the result.
       type: object
       required: [pool, cause, until, until_ns]
       properties:
@@ -3841,7 +3839,7 @@ components:
             properties:
               key: {type: string}
               incomplete: {type: boolean}
-              late: {description: "By event time, in the key's first page: how many late readings the steps leave out, if any. `Sluice-Warning` names the remedy. Needs cluster level 7.", type: integer}
+              late: {description: "By event time, in the key's first page: how many late readings the steps leave out, if any. `Sluice-Warning` names the remedy.", type: integer}
               steps: {description: The steps that have values or an increase., type: array, items: {$ref: "#/components/schemas/AggregateStep"}}
         at: {type: string}
         at_ns: {type: string}
@@ -3879,7 +3877,7 @@ components:
         lambda: {description: "Null if it cannot be identified, or the token may not see it.", type: [string, "null"]}
         event: {description: The change that the run handled., oneOf: [{$ref: "#/components/schemas/CauseVersion"}, {type: "null"}]}
         origin:
-          description: The write that started the pipeline. Null for a run below cluster level 4.
+          description: The write that started the pipeline. Null for a run of the first release.
           type: [object, "null"]
           required: [time_ns, object_time_ns]
           properties:
@@ -3890,7 +3888,7 @@ components:
         presumed_cut: {description: "If `cut` is null because the run may have had other options: the cut by the lambda's present options.", $ref: "#/components/schemas/CauseCut"}
         batch: {description: "The run's writes named no events. The event is then the last of the batch, and the origin is that of its first.", type: boolean}
         replayed: {description: The event had been parked., type: boolean}
-        run: {description: "The run's record. Null if no reads were recorded: below cluster level 7, and for a write that was waiting in a backup.", oneOf: [{$ref: "#/components/schemas/CauseRun"}, {type: "null"}]}
+        run: {description: "The run's record. Null if no reads were recorded: before 0.7.0, and for a write that was waiting in a backup.", oneOf: [{$ref: "#/components/schemas/CauseRun"}, {type: "null"}]}
     CauseRun:
       type: object
       required: [code, models, reads, omitted, hidden, used_state]
@@ -4021,7 +4019,7 @@ components:
         kind: {description: "`persistent`: on disk. `volatile`: in memory. `trigger`: events are dispatched and not stored, so retention, lateness and deltas are refused.", enum: [persistent, volatile, trigger]}
         shards: {type: integer, minimum: 1}
         replicas: {type: integer, minimum: 1, maximum: 7}
-        shared: {description: "The keys stay in the shards of the enclosing pool, and only `retention`, `lateness` and `sources` may differ from that pool's. By default, a new pool is shared if its prefix has versions and its policy has `retention` or `lateness`. Needs cluster level 6, and level 7 for a lateness of its own.", type: boolean}
+        shared: {description: "The keys stay in the shards of the enclosing pool, and only `retention`, `lateness` and `sources` may differ from that pool's. By default, a new pool is shared if its prefix has versions and its policy has `retention` or `lateness`.", type: boolean}
         affinity: {description: A regular expression. Keys with the same first capture group (or whole match) share a shard., type: [string, "null"]}
         selector: {description: "The storage nodes that hold the replicas; 409 if fewer match than `replicas`. Another selector moves the replicas, an empty one removes it, and a policy without one keeps it.", $ref: "#/components/schemas/Selector"}
         retention:
@@ -4029,18 +4027,18 @@ components:
           properties:
             count: {description: Keep this many versions of each object., type: [string, integer]}
             age: {description: "Remove a version once its successor is this old: nanoseconds, or a number with ms, s, m, h, d, w or y.", type: [string, integer]}
-            bytes: {description: "The maximum total size of the pool's superseded versions: a number, or from cluster level 4 a size such as `10G`.", type: [string, integer]}
-            ttl: {description: "Delete each object this long after its latest write: a string with a whole number and ms, s, m, h, d, w or y, or without a unit nanoseconds; at least 100 ms. The only JSON number is 0, for no limit. It is also the default of `age`. Needs cluster level 4.", type: [string, integer], examples: [7d]}
-            max_bytes: {description: "Delete the least recently written objects while the pool holds more than this: bytes, or a size with a unit; at least 1,000. Needs cluster level 4.", type: [string, integer], examples: [20GB]}
+            bytes: {description: "The maximum total size of the pool's superseded versions: a number, or a size such as `10G`.", type: [string, integer]}
+            ttl: {description: "Delete each object this long after its latest write: a string with a whole number and ms, s, m, h, d, w or y, or without a unit nanoseconds; at least 100 ms. The only JSON number is 0, for no limit. It is also the default of `age`.", type: [string, integer], examples: [7d]}
+            max_bytes: {description: "Delete the least recently written objects while the pool holds more than this: bytes, or a size with a unit; at least 1,000.", type: [string, integer], examples: [20GB]}
         backlog:
-          description: "How much history retention keeps for the waiting and parked events of lambdas. Absent or 0: the default. Needs cluster level 6."
+          description: "How much history retention keeps for the waiting and parked events of lambdas. Absent or 0: the default."
           type: [object, "null"]
           properties:
             age: {description: "Nanoseconds, or a duration such as `12h`; at least 1 s. The default is one hour.", type: [string, integer, "null"]}
             bytes: {description: "A size such as `20GiB`, divided among the shards. The default is 1 GiB for each shard.", type: [string, integer, "null"]}
-        event_time_unit: {description: "The unit of event times that are whole numbers below 10^16 without one. It stays until another is given, and the empty string removes it. Needs cluster level 4.", enum: [s, ms, us, ns, ""]}
+        event_time_unit: {description: "The unit of event times that are whole numbers below 10^16 without one. It stays until another is given, and the empty string removes it.", enum: [s, ms, us, ns, ""]}
         lateness: {description: "How far an event time may lag: nanoseconds, or a whole number with ms, s, m, h, d, w or y. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
-        sources: {description: "The names of all writers of the pool, 1 to 255 bytes each. An event time is final once each has reported it with `POST /v1/progress/{name}`, or once the `lateness`, which is required, has passed. Needs cluster level 7.", type: [array, string, "null"], maxItems: 64, items: {type: string}, examples: [[bridges/barn]]}
+        sources: {description: "The names of all writers of the pool, 1 to 255 bytes each. An event time is final once each has reported it with `POST /v1/progress/{name}`, or once the `lateness`, which is required, has passed.", type: [array, string, "null"], maxItems: 64, items: {type: string}, examples: [[bridges/barn]]}
         deltas:
           description: The accepted patch formats, and the longest chain of patches between two full values.
           type: object
@@ -4075,7 +4073,7 @@ components:
               until_ns: {description: "The latest time that it has reported. Absent if the present leader of some shard has had no report from it.", $ref: "#/components/schemas/Nanoseconds"}
               behind_ms: {description: How long ago that time was., type: integer}
     Selector:
-      description: "Requirements on a node's labels, separated by commas: `KEY`, `!KEY`, `KEY=VALUE` or `KEY!=VALUE`. A node must meet all of them. Needs cluster level 4."
+      description: "Requirements on a node's labels, separated by commas: `KEY`, `!KEY`, `KEY=VALUE` or `KEY!=VALUE`. A node must meet all of them."
       type: string
       examples: [gpu, "disk=ssd,site!=barn"]
     Hold:
@@ -4093,15 +4091,15 @@ components:
         public_key: {description: "The Ed25519 public key in PEM, without the BEGIN and END lines.", type: string}
     LambdaName: {type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
     LambdaOptions:
-      description: How a lambda's events are delivered and committed, and its limits. An option that is left out comes from the bundle's sluice.json or, in a graph, from the stage's lambda. Otherwise it is 0, false, empty or the first of its choices. A limit of 0 selects the default, and one above a node's cap is refused with 422. The limits from `memory_mib` on imply the isolation `process`. Values other than the defaults need cluster level 4.
+      description: How a lambda's events are delivered and committed, and its limits. An option that is left out comes from the bundle's sluice.json or, in a graph, from the stage's lambda. Otherwise it is 0, false, empty or the first of its choices. A limit of 0 selects the default, and one above a node's cap is refused with 422. The limits from `memory_mib` on imply the isolation `process`.
       type: object
       properties:
         deterministic: {description: "Every run of an event makes the same writes, so Sluice need not record them before it applies them.", type: boolean}
         cut: {$ref: "#/components/schemas/Cut"}
-        batch: {description: "The most events of one run; 0 means 1. From cluster level 7, a write keeps the origin of the event that the handler names, and a batch can span calls and a node's shards. Timers, windows and the inputs of a fan-in run alone.", type: integer, minimum: 0, maximum: 256}
+        batch: {description: "The most events of one run; 0 means 1. A write keeps the origin of the event that the handler names, and a batch can span calls and a node's shards. Timers, windows and the inputs of a fan-in run alone.", type: integer, minimum: 0, maximum: 256}
         batch_ms: {description: How long an event waits for its batch to fill., type: integer, minimum: 0, maximum: 10000}
         max_hops: {description: "An event that a chain of this many lambda runs or more has caused is parked; 0 means no limit.", type: integer, minimum: 0, maximum: 1000000000}
-        retry_ms: {description: "A failing event is retried with backoff for this long, and at least five times in all, before it is parked. Needs cluster level 5.", type: integer, minimum: 0, maximum: 86400000}
+        retry_ms: {description: "A failing event is retried with backoff for this long, and at least five times in all, before it is parked.", type: integer, minimum: 0, maximum: 86400000}
         load_timeout_ms: {description: "Time limit for loading and initializing the lambda; 5,000 by default. Twice this time is added to the timeout of the request.", type: integer, minimum: 0, maximum: 600000}
         deadline_ms: {description: "Time limit of one run; by default the node's `--lambda-deadline-ms`.", type: integer, minimum: 0, maximum: 600000}
         memory_mib: {description: "Resident memory of each sandboxed process; 1,024 by default.", type: integer, minimum: 0, maximum: 1048576}
@@ -4112,19 +4110,19 @@ components:
         network: {description: The sandbox may open outbound TCP and UDP connections., type: boolean}
         devices: {description: The kinds of accelerator that the sandbox may use., type: array, items: {enum: [cuda, opencl]}}
         selector: {description: "Only the nodes that match validate, load and run the lambda; 409 if none of them is running. Not with the placement `all` or for a delta codec. A canary without one gets the current version's.", $ref: "#/components/schemas/Selector"}
-        label: {description: "Only the puts whose labels meet all of these requirements are events: `NAME=VALUE`, `NAME!=VALUE`, `NAME` or `!NAME`. Not with windows or fan-in. Needs cluster level 6.", type: [array, string], maxItems: 32, items: {type: string}}
-        wait_for: {description: "Key prefixes to join by event time, 1,024 bytes in all. A run starts once its event time is final there, and its reads by event time see those versions. 422 if a prefix's pool has no lateness. Needs cluster level 6.", type: [array, string], items: {type: string}}
-        profile: {description: "Selects the default limits. `model` gives a sandbox 120 s to load, 60 s for a run and 4,096 MiB, within the node's caps. It needs cluster level 6, and is then the default for a bundle with Python packages or an environment.", enum: [standard, model]}
-        sample: {description: "With the order `latest`: a backfill too skips to each key's newest version. By default it handles every old event. Needs cluster level 6.", type: boolean}
+        label: {description: "Only the puts whose labels meet all of these requirements are events: `NAME=VALUE`, `NAME!=VALUE`, `NAME` or `!NAME`. Not with windows or fan-in.", type: [array, string], maxItems: 32, items: {type: string}}
+        wait_for: {description: "Key prefixes to join by event time, 1,024 bytes in all. A run starts once its event time is final there, and its reads by event time see those versions. 422 if a prefix's pool has no lateness.", type: [array, string], items: {type: string}}
+        profile: {description: "Selects the default limits. `model` gives a sandbox 120 s to load, 60 s for a run and 4,096 MiB, within the node's caps. It is the default for a bundle with Python packages or an environment.", enum: [standard, model]}
+        sample: {description: "With the order `latest`: a backfill too skips to each key's newest version. By default it handles every old event.", type: boolean}
         conventions: {description: "How a Python lambda stores NumPy values and reads whole event times. With `level-5`, which lambdas from that cluster level have, they are raw bytes and nanoseconds. An upload of the file that is in service keeps its conventions. Needs cluster level 7.", enum: [level-6, level-5]}
-        late_calls: {description: "With `drop`, gateways refuse a call with 429 as soon as its predicted wait is too long for its timeout, and the lambda skips the trigger events of callers who have gone. Needs cluster level 7.", enum: [run, drop]}
-        wait_ahead_ms: {description: "With `wait_for`: a run also waits until this long after its event time is final. Needs cluster level 7.", type: integer, minimum: 0, maximum: 86400000}
+        late_calls: {description: "With `drop`, gateways refuse a call with 429 as soon as its predicted wait is too long for its timeout, and the lambda skips the trigger events of callers who have gone.", enum: [run, drop]}
+        wait_ahead_ms: {description: "With `wait_for`: a run also waits until this long after its event time is final.", type: integer, minimum: 0, maximum: 86400000}
         deletes: {description: "Deletes and expiries are events too, whatever `label` says, and count as inputs of a fan-in. An upload of the file that is in service keeps this option unless it names it.", type: boolean}
     Cut:
       description: "The time at which a run reads. `event` (the default): its event's. `origin`: that of the write that started the pipeline."
       enum: [event, origin]
     Permissions:
-      description: "What a lambda may watch, read and write, as key prefixes; `/` means all keys. Without `read` and `write`, it gets what the uploader's token may do. An upload that asks for more than that is refused with 403. Needs cluster level 4, and selects the isolation `process`."
+      description: "What a lambda may watch, read and write, as key prefixes; `/` means all keys. Without `read` and `write`, it gets what the uploader's token may do. An upload that asks for more than that is refused with 403. It selects the isolation `process`."
       type: object
       minProperties: 1
       additionalProperties: false
@@ -4154,18 +4152,18 @@ components:
                 version: {description: "Default: the latest.", type: [integer, string], minimum: 1, pattern: "^[0-9]+$"}
                 sha256: {type: string, pattern: "^[0-9a-fA-F]{64}$"}
         config: {description: The configuration passed to the lambda.}
-        placement: {description: "Which nodes run it. `auto`: the leader of the key's shard, or another storage node when the leader is busy. `leader`: only the leader. `spread`: one replica of the shard, chosen by load. These three apply writes exactly once. `all`: every replica, with a cursor that is lost on restart; it cannot put or remove. The default is `auto`, but `leader` if the lambda exists with another placement, and below cluster level 6.", type: string, examples: [auto, leader, spread, all]}
+        placement: {description: "Which nodes run it. `auto`: the leader of the key's shard, or another storage node when the leader is busy. `leader`: only the leader. `spread`: one replica of the shard, chosen by load. These three apply writes exactly once. `all`: every replica, with a cursor that is lost on restart; it cannot put or remove. The default is `auto`, but `leader` if the lambda exists with another placement.", type: string, examples: [auto, leader, spread, all]}
         isolation: {description: "`process`, the default of a new lambda: in a sandboxed process, whose crash fails only that run. `inprocess`: in the node's process, for trusted code, if the nodes allow it. A lambda keeps its isolation until an upload names another.", type: string, examples: [process, inprocess]}
         order: {description: "`key` (the default): the events of a key run one at a time, in order. `shard`: all events of a shard run in revision order, and a retry blocks later events. `free`: events run concurrently, in any order. `latest`: like `key`, but a waiting event is skipped when a newer one of its key arrives. A canary has the order of the current version.", type: string, examples: [key, shard, free, latest]}
         from: {description: "Backfill: handle the changes since this commit timestamp, as well as new ones. Each upload that has it starts again.", type: [string, number]}
-        to: {description: "With `from`: the last commit timestamp of the backfill, or `now`. The backfill then runs on spare workers while new events continue, so an old event can run after a newer one of its key. Needs cluster level 6.", type: [string, number]}
+        to: {description: "With `from`: the last commit timestamp of the backfill, or `now`. The backfill then runs on spare workers while new events continue, so an old event can run after a newer one of its key.", type: [string, number]}
         pins: {$ref: "#/components/schemas/Pins"}
-        renamed_from: {description: "If a lambda has this name, the upload replaces it, and keeps its cursors, state, timers and parked events. Needs cluster level 7.", type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
+        renamed_from: {description: "If a lambda has this name, the upload replaces it, and keeps its cursors, state, timers and parked events.", type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
         first_name: {description: "For restores, with `identity`: the first name of a renamed lambda.", type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
         identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
         in_order: {description: "With `from` and without `to`: a shard's new events wait for its old ones, which is the default. If false, a running lambda's new events wait only if their results depend on the order.", type: boolean}
         skip_backlog: {description: "With `from` and without `to`: discard the events that wait from before `from`, and unfinished backfills. By default those events run first, and such a backfill makes the upload fail with 409.", type: boolean}
-        replace: {description: "With `from`: the backfill supersedes the lambda's earlier results for its range, and later stages follow. `from` and `to` are then event times, and `to` is `now` by default. Needs cluster level 7.", type: boolean}
+        replace: {description: "With `from`: the backfill supersedes the lambda's earlier results for its range, and later stages follow. `from` and `to` are then event times, and `to` is `now` by default.", type: boolean}
         backfilled: {description: "For restores: the backup's record of the lambda's backfills, which then count as cancelled, and of their pins.", type: object, additionalProperties: true}
         canary: {description: "Run as a canary for this share of the keys. While a canary exists, only another canary can be uploaded; other uploads, configuration changes and rollbacks return 409.", allOf: [{$ref: "#/components/schemas/Share"}]}
         signature: {description: "The Ed25519 signature, in base64, of three newline-terminated lines: `sluice-lambda-1`, the name, and the file's SHA-256 in lower-case hexadecimal. Required while the cluster has a signing key.", type: string, minLength: 88, maxLength: 88}
@@ -4282,7 +4280,7 @@ components:
               lag_ns: {description: "Age of the oldest unfinished event at the target, from any writer; null if the target has no lambda.", type: [integer, "null"]}
               buckets: {description: "The latency histogram, summed over the nodes that responded, with the buckets of `times`. Trailing zeros are omitted.", type: array, maxItems: 23, items: {type: integer}}
     Pins:
-      description: "With `from`: the versions of resources, by key, that the backfill's events get instead of those at their cuts. `latest` is resolved once. Needs cluster level 5."
+      description: "With `from`: the versions of resources, by key, that the backfill's events get instead of those at their cuts. `latest` is resolved once."
       type: object
       maxProperties: 8
       additionalProperties: {oneOf: [{type: integer, minimum: 1}, {const: latest}]}
@@ -4432,7 +4430,7 @@ components:
         skipped_share: {description: "Of the events, by the order `latest` or by retention.", type: number}
         failed_share: {description: Of the runs., type: number}
     LambdaRecent:
-      description: One node's input to `health`. Nodes of earlier releases omit it.
+      description: One node's input to `health`.
       type: object
       properties:
         window_ns: {description: The time that the next nine members cover., type: integer}
@@ -4460,7 +4458,7 @@ components:
         name: {type: string}
         pins: {$ref: "#/components/schemas/PinnedVersions", description: Only in the response to an upload.}
         outdated: {$ref: "#/components/schemas/Outdated", description: "In the response to a request with `replace`, and in the status of a join or window that may have run without an earlier stage's result."}
-        outputs: {description: "Each key that it has written begins with one of these, from cluster level 7 on.", type: array, items: {type: string}}
+        outputs: {description: "Each key that it has written begins with one of these.", type: array, items: {type: string}}
         reset: {description: "Only in the response to an upload: the former `conventions`, if another file has changed them without naming them.", type: object, additionalProperties: true}
         object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}

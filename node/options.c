@@ -155,7 +155,7 @@ const struct option_row node_option_table[] = {
      .help = "Name of a new cluster (default: sluice)"},
     {.name = "replace-after", .kind = OPTION_CUSTOM, .argument = "DURATION", .parse = parse_replace_after,
      .help = "Move the replicas of a node that has been absent this long to other nodes, or never (default: 15m; "
-             "never in a cluster that was founded below level 5)"},
+             "never in some clusters that 0.1.0 founded)"},
     {.name = "root-shards", .kind = OPTION_NUMBER, .argument = "N", MEMBER(options.root_shards), .low = 1,
      .high = CLUSTER_POOL_SHARDS_MAX,
      .help = "Shards of a new cluster's root pool, 1 to 256; the same on all initial members, and fixed afterward "

@@ -53,7 +53,7 @@ x-environment: &environment
   SLUICE_PEER_TIMEOUT_MS: ${SLUICE_PEER_TIMEOUT_MS:-} # default: 60
   SLUICE_PEER_TIMEOUT_MAX_MS: ${SLUICE_PEER_TIMEOUT_MAX_MS:-} # default: 3000
   # The absence after which a node's replicas move to a spare node, or never.
-  SLUICE_REPLACE_AFTER: ${SLUICE_REPLACE_AFTER:-} # default: 15m, but never in a cluster founded below level 5
+  SLUICE_REPLACE_AFTER: ${SLUICE_REPLACE_AFTER:-} # default: 15m, but never in some clusters that 0.1.0 founded
   SLUICE_LOG_FORMAT: ${SLUICE_LOG_FORMAT:-} # text (default) or json
   SLUICE_LAMBDA_CAPS: ${SLUICE_LAMBDA_CAPS:-} # such as network=yes, which also needs SLUICE_FABRIC_INTERNAL=false
   SLUICE_ALLOW_COMPILER: "yes" # lambdas may be uploaded as C source

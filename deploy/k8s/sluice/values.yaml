@@ -46,7 +46,7 @@ core:
   # The root pool's shard count, 1 to 256. It cannot change after the installation.
   rootShards: 8
   # The absence after which a node's replicas move to other nodes, such as 1h, or never.
-  # Default: 15m, but never in a cluster that was founded below level 5.
+  # Default: 15m, but never in some clusters that 0.1.0 founded.
   replaceAfter: ""
   # Allows replicas to fall. A hook still refuses unless the nodes that would stop were removed with `sluice cluster remove`.
   allowScaleDown: false

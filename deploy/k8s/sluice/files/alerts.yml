@@ -185,7 +185,7 @@ groups:
         for: 1d
         labels: {severity: info}
         annotations:
-          summary: Some nodes support cluster level {{ $value }}, but the cluster has not reached it.
+          summary: Some nodes run a newer release than the others.
           description: Upgrade the remaining nodes, or roll the upgraded ones back.
 
   # Every gateway reports the same lambda metrics, so these rules take the maximum over the gateways first.
