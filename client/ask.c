@@ -182,7 +182,7 @@ static bool bears_refusal(struct ask *self, uint64_t now)
 static bool may_refer(const struct ask *self, const struct peer *peer)
 {
     const struct map *map = self->client->map;
-    if (map == NULL || map->level < REFERENCE_LEVEL || self->delay_ms >= REFERENCE_DELAY_MS ||
+    if (map == NULL || self->delay_ms >= REFERENCE_DELAY_MS ||
         self->body_size + self->payload_size - self->reference->size >= FABRIC_BULK_BYTES_MIN)
         return false;
     const struct map_shard *source = map_shard_find(map, self->reference->group);
@@ -305,6 +305,13 @@ void ask__route(struct ask *self)
     }
     if (client->map == NULL) {
         wait_until(self, CLIENT_NEVER);
+        return;
+    }
+    if (barrier_holds(client->map) && (self->target == ASK_KEY || self->shard != MAP_GROUP)) {
+        if (bears_refusal(self, clock_monotonic_ns()))
+            wait_a_little(self);
+        else
+            verdict_later(self, SLUICE_UNAVAILABLE, client->barrier);
         return;
     }
     struct route *route =
@@ -623,10 +630,6 @@ static void answered(struct ask *self, struct peer *peer, const struct reply *re
         no_quorum(self, peer);
         return;
     case SLUICE_STALE_MAP:
-        if (self->type == WIRE_TIME && self->shard == MAP_GROUP) { /* an older release: it does not tell */
-            finish(self, reply);
-            return;
-        }
         client->figures.retries++;
         self->turn++;
         if (self->route != NULL)

@@ -149,6 +149,8 @@ static struct sluice_answer *await_majority(struct sluice_client *client, const 
             break;
         fabric_wait(client->fabric, pause < end - now ? pause : end - now);
     }
+    if (barrier_holds(client->map))
+        return blocking__status(SLUICE_UNAVAILABLE, client->barrier);
     (void)snprintf(detail, sizeof(detail), "%s within %u ms; the addresses were %.300s",
                    client->map == NULL ? "no node answered" : "fewer than a majority of the nodes answered",
                    client->timeout_ms, nodes);

@@ -62,10 +62,6 @@ static void newest_known(struct ask *ask, const struct reply *reply)
 {
     struct change *self = LIST__OF(ask, struct change, ask);
     struct job *job = ask->owner;
-    if (reply->status == SLUICE_STALE_MAP) { /* nobody knows of a newer one */
-        self->go(job);
-        return;
-    }
     if (reply->status != SLUICE_OK) {
         job__fail_reply(job, reply);
         return;

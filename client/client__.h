@@ -15,6 +15,7 @@
 #include "core/base/random.h"
 #include "core/rdma/fabric.h"
 #include "protocol/lambda/run.h"
+#include "protocol/map/barrier.h"
 #include "protocol/map/map.h"
 #include "protocol/wire.h"
 
@@ -22,6 +23,7 @@
 #define CLIENT_TIMEOUT_MS_MAX     60000u
 #define CLIENT_IN_FLIGHT_MAX      4096u
 #define CLIENT_DETAIL_BYTES       640u
+#define BARRIER_WAIT_NS           (3 * NS_PER_S) /* for the upgrade barrier to be lifted */
 #define CLIENT_NEVER              UINT64_MAX
 
 /* --- Lists: circular, intrusive, an item can leave without knowing which list it is in --------------------------- */
@@ -156,7 +158,8 @@ struct sluice_client {
     size_t peers_up;
     struct liveness *liveness; /* NULL: no heartbeats */
 
-    struct map *map; /* NULL: not known yet */
+    struct map *map;                  /* NULL: not known yet */
+    char barrier[BARRIER_TEXT_BYTES]; /* empty, or why that map is behind the upgrade barrier */
     uint32_t map_crc;
     size_t map_size;
     uint64_t maps_taken;
@@ -394,6 +397,7 @@ struct job {
     uint64_t after;
     bool admin;
     struct json_t *grants; /* as the client had them when it started */
+    bool passes_barrier;   /* it is about membership, status or recovery */
     bool skips_purged;     /* see sluice_backup_list */
     bool whole_values;     /* the caller expects the value of every object in the answer */
     uint8_t expired_cuts;  /* see cut__expired */

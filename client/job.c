@@ -83,9 +83,29 @@ void job__refuse(struct job *self, enum sluice_status status, const char *format
     timer__set(&self->client->timers, &self->verdict, clock_monotonic_ns());
 }
 
+static bool is_barred(const struct job *self)
+{
+    return barrier_holds(self->client->map) && !self->passes_barrier;
+}
+
+/* The last node of an upgrade may be about to register, so the job waits for a while. The reason must still reach a
+ * caller that has the same deadline, as over gRPC. */
+static void await_barrier(struct job *self)
+{
+    const uint64_t wait_ns = job__left_ns(self) / 4 * 3;
+    const uint64_t until_ns = clock_monotonic_ns() + (wait_ns < BARRIER_WAIT_NS ? wait_ns : BARRIER_WAIT_NS);
+    (void)snprintf(self->detail, sizeof(self->detail), "%s", self->client->barrier);
+    if (!self->verdict.armed || until_ns < self->verdict.at_ns)
+        timer__set(&self->client->timers, &self->verdict, until_ns);
+}
+
 static void map_changed(struct map_waiter *waiter)
 {
     struct job *self = LIST__OF(waiter, struct job, waiter);
+    if (is_barred(self)) {
+        await_barrier(self);
+        return;
+    }
     if (self->mapped != NULL && !self->mapped(self))
         return;
     list__remove(&self->waiter.link);
@@ -95,7 +115,7 @@ static void map_changed(struct map_waiter *waiter)
 
 void job__when_mapped(struct job *self, bool (*mapped)(struct job *self), void (*go)(struct job *self))
 {
-    if (self->client->map != NULL && (mapped == NULL || mapped(self))) {
+    if (self->client->map != NULL && !is_barred(self) && (mapped == NULL || mapped(self))) {
         go(self);
         return;
     }
@@ -111,6 +131,8 @@ void job__when_mapped(struct job *self, bool (*mapped)(struct job *self), void (
                  : "the cluster map did not change in time; try again",
              error == NULL ? "" : ". The last error was: ", error == NULL ? "" : error);
     timer__set(&self->client->timers, &self->verdict, self->deadline_ns);
+    if (is_barred(self))
+        await_barrier(self);
 }
 
 static void begin_later(struct timer *timer)

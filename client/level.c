@@ -4,6 +4,11 @@
 
 #include "client/control__.h"
 
+const char *sluice__barrier(const struct sluice_client *client)
+{
+    return barrier_holds(client->map) ? client->barrier : NULL;
+}
+
 static bool counts(const struct map_node *node)
 {
     return node->state != MAP_NODE_GONE && node->state != MAP_NODE_JOINING;

@@ -10,6 +10,9 @@
 
 struct job;
 
+/* NULL, or why the cluster is behind the upgrade barrier (protocol/map/barrier.h). Borrowed until the next map. */
+const char *sluice__barrier(const struct sluice_client *client);
+
 /* Whether the level can still rise without an upgrade. That is so if every node that holds it down has either never
  * started, or may have restarted since the client's map recorded its level. */
 bool sluice__level_pending(const struct sluice_client *client);

@@ -111,7 +111,8 @@ bool sluice_reachable(const struct sluice_client *client)
 
 bool sluice_ready(const struct sluice_client *client)
 {
-    if (client->map == NULL || (client->liveness != NULL && !is_fresh(client->liveness->quorum_ns)))
+    if (client->map == NULL || barrier_holds(client->map) ||
+        (client->liveness != NULL && !is_fresh(client->liveness->quorum_ns)))
         return false;
     size_t members = 0;
     for (size_t i = 0; i < client->map->node_count; i++)

@@ -497,6 +497,9 @@ static bool install(struct sluice_client *self, struct map *map)
     }
     affinities_free(self->affinities, old_map == NULL ? 0 : old_map->pool_count);
     self->map = map;
+    self->barrier[0] = '\0';
+    if (barrier_holds(map))
+        barrier_explain(map, self->barrier);
     self->maps_taken++;
     self->affinities = affinities;
     self->routes = routes;

@@ -13,6 +13,7 @@
 #include "node/check__.h"
 #include "node/node__.h"
 #include "protocol/hex.h"
+#include "protocol/map/barrier.h"
 
 #define CHECKSUM "crc32c"
 #define ASIDE    "set-aside-"
@@ -385,6 +386,9 @@ enum sluice_status data__open(struct node *self, char *error, size_t error_size)
     bool empty = access(path, F_OK) != 0;
     if (!empty)
         status = read_identity(self, path, error, error_size);
+    if (status == SLUICE_OK && !empty && !self->identity.abandoned &&
+        self->identity.format < release_formats_at(BARRIER_LEVEL)->node)
+        status = join__check_releases(self, error, error_size);
     if (status == SLUICE_OK && self->identity.abandoned)
         status = set_aside(self, error, error_size);
     if (status == SLUICE_OK && (empty || self->identity.abandoned))

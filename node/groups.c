@@ -54,7 +54,7 @@ static char *env_bootstrap(void *arg)
 {
     const struct node *self = arg;
     return cluster_bootstrap(self->identity.cluster, self->identity.founders, self->identity.founder_count,
-                             discover__root_shards(self));
+                             discover__root_shards(self), MAP_LEVEL, host_time(self->host));
 }
 
 static void check_root_shards(const struct node *self, const struct map *map)
@@ -119,7 +119,7 @@ enum sluice_status groups__open(struct node *self, char *error, size_t error_siz
     const struct participant_env env = {
         .arg = self,
         .monotonic_ns = env_monotonic,
-        .send = links__send_peer,
+        .send = links__send_node,
         .versions = env_versions,
         .lost = env_lost,
         .mend = env_mend,

@@ -11,6 +11,7 @@
 #include "core/base/address.h"
 #include "node/node__.h"
 #include "protocol/hex.h"
+#include "protocol/map/barrier.h"
 #include "protocol/map/generation.h"
 
 #define JOIN_NS   (30 * NS_PER_S)
@@ -207,6 +208,19 @@ bool join__owner_runs(const struct node *self, uint16_t owner)
     return runs;
 }
 
+enum sluice_status join__check_releases(const struct node *self, char *error, size_t error_size)
+{
+    const char *seeds[SEEDS_MAX];
+    char why[256], hex[33];
+    json_auto_t *cluster = NULL;
+    const size_t count = seeds_of(self, seeds);
+    hex_write(self->identity.cluster, sizeof(self->identity.cluster), hex);
+    if (count == 0 || join__look(self, seeds, count, ASK_MS, &cluster, why, sizeof(why)) != SLUICE_OK ||
+        !says(cluster, "cluster", hex))
+        return SLUICE_OK;
+    return barrier__admits(self, cluster, error, error_size) ? SLUICE_OK : SLUICE_VERSION;
+}
+
 /* Has a node begun a forced recovery that the map does not show yet? */
 static bool recovering(const json_t *cluster)
 {
@@ -260,10 +274,13 @@ static enum sluice_status enter(struct node *self, struct sluice_client *client,
                  self->options.id);
         return SLUICE_CONFLICT;
     }
-    /* Below that level it would be taken for a storage node. A new cluster reaches it in a moment. */
-    if (self->options.compute && json_integer_value(json_object_get(answer->json, "level")) < MAP_LEVEL_LABELS) {
+    if (!barrier__admits(self, answer->json, answer->detail, sizeof(answer->detail)))
+        return SLUICE_VERSION;
+    /* An old map would take it for a storage node. */
+    if (self->options.compute && !says(own, "role", map_role_name(true)) &&
+        json_integer_value(json_object_get(answer->json, "level")) < BARRIER_LEVEL) {
         snprintf(answer->detail, sizeof(answer->detail),
-                 "compute nodes need cluster level %u; finish upgrading the nodes", MAP_LEVEL_LABELS);
+                 "a compute node can join once the cluster's upgrade is finished");
         return SLUICE_AGAIN;
     }
     self->identity.rebuild = says(own, "membership", "up") || says(own, "membership", "draining");

@@ -11,8 +11,7 @@
 static bool wanted(const struct node *self, const struct node__member *member)
 {
     return member->link != NULL && member->lane_out == NULL && member->lane_dialing == NULL &&
-           fabric_link_places(member->link) && (fabric_link_peer(member->link)->features & NODE_FEATURE_LANES) != 0 &&
-           !self->failed;
+           fabric_link_places(member->link) && !self->failed;
 }
 
 static const char *address_of(struct node__member *member)
@@ -78,7 +77,8 @@ static void up(struct node *self, struct fabric_link *link)
         return;
     }
     member = peer->role == FABRIC_ROLE_NODE ? members__find(self, peer->node) : NULL;
-    if (member == NULL || member->link == NULL || fabric_link_peer(member->link)->incarnation != peer->incarnation) {
+    if (member == NULL || member->link == NULL || fabric_link_peer(member->link)->incarnation != peer->incarnation ||
+        participant_withholds(self->participant, member->id)) {
         refuse(link);
         return;
     }

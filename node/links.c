@@ -6,7 +6,6 @@
 #include "core/base/log/repeat.h"
 #include "core/base/memory/shared.h"
 #include "node/node__.h"
-#include "protocol/map/generation.h"
 
 #define DIAL_BACKOFF_MIN_NS (10 * NS_PER_MS)
 #define DIAL_BACKOFF_MAX_NS (500 * NS_PER_MS)
@@ -142,8 +141,8 @@ static bool admits(const struct node *self, struct node__member *member, const s
         LOG_WARN_ONCE("node", "node %u is not a known member of this cluster; its link was refused", peer->node);
         return false;
     }
-    if ((peer->features & NODE_FEATURE_DIRECTORY) == 0 && generation_of(self->identity.incarnation) != 0) {
-        complain(member, "is refused", "it runs an older release, and the cluster was recovered without it");
+    if ((peer->features & NODE_FEATURE_DIRECTORY) == 0) { /* the first release */
+        LOG_WARN_ONCE("node", "node %u " PARTICIPANT_TOO_OLD, peer->node);
         return false;
     }
     /* Two dials have crossed. If both nodes kept the later link, each would close the one that the other has kept. */
@@ -181,10 +180,7 @@ static void peer_up(struct node *self, struct fabric_link *link)
     if (repeat_is_new(self->round_ns, "%u %u connected %llu", member->id, member->losses,
                       (unsigned long long)peer->incarnation))
         LOG_INFO("node", "node %u is connected (start %llu)", member->id, (unsigned long long)peer->incarnation);
-    if ((peer->features & NODE_FEATURE_DIRECTORY) != 0)
-        participant_link_up_checked(self->participant, member->id);
-    else
-        participant_link_up(self->participant, member->id);
+    participant_link_up_checked(self->participant, member->id);
     host_peer_up(self->host, member->id, !fabric_link_within_host(link));
     lambdas__peers_changed(self);
 }
@@ -240,6 +236,8 @@ void links__event(void *arg, const struct fabric_event *event)
                                participant_message(self->participant, member->id, event->data, event->size) ||
                                self->failed || participant_refuses(self->participant, member->id)))
             break;
+        if (member == NULL && barrier__refuses(self, event))
+            break;
         if (member != NULL && event->payload != NULL)
             host_peer_payload(self->host, member->id, event->data, event->size, event->payload);
         else if (member != NULL)
@@ -257,7 +255,7 @@ void links__event(void *arg, const struct fabric_event *event)
     }
 }
 
-void links__send_peer(void *arg, uint16_t node, const struct slice *parts, unsigned count)
+void links__send_node(void *arg, uint16_t node, const struct slice *parts, unsigned count)
 {
     struct node *self = arg;
     struct node__member *member = members__find(self, node);
@@ -268,12 +266,19 @@ void links__send_peer(void *arg, uint16_t node, const struct slice *parts, unsig
         LOG_DEBUG("node", "a message to node %u was dropped: %s", node, sluice_status_text(status));
 }
 
+void links__send_peer(void *arg, uint16_t node, const struct slice *parts, unsigned count)
+{
+    const struct node *self = arg;
+    if (self->participant != NULL && !participant_withholds(self->participant, node))
+        links__send_node(arg, node, parts, count);
+}
+
 void links__send_peer_stream(void *arg, uint16_t node, uint64_t stream, const struct slice *parts, unsigned count,
                              struct buf *payload)
 {
     struct node *self = arg;
     struct node__member *member = members__find(self, node);
-    if (member == NULL || member->link == NULL)
+    if (member == NULL || member->link == NULL || participant_withholds(self->participant, node))
         return;
     size_t head = 0;
     for (unsigned i = 0; payload != NULL && i < count; i++)

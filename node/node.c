@@ -652,7 +652,8 @@ void node__round(struct node *self)
     if (lanes__placed(self))
         host_flush(self->host);
     participant_follow(self->participant);
-    lambdas__round(self);
+    if (!barrier__holds(self))
+        lambdas__round(self);
     links__close_marked(self);
     fabric_flush(self->fabric);
 }

@@ -25,14 +25,13 @@
 #define NODE_MEMBERS_MAX   63 /* nodes of a cluster */
 #define NODE_ADDRESSES_MAX 4
 
-#define NODE_REACH_WORDS         64u
-#define NODE_REACH_LOADING_LEVEL 7u
+#define NODE_REACH_WORDS 64u
 
 /* Whom a node is connected to; sent to its peers. Frozen layout, little-endian. */
 struct node__reach {
     uint64_t nodes;                     /* a mask */
     uint32_t rebuilding;                /* 1: see participant_rebuilding */
-    uint32_t loading;                   /* 1: see lambdas__loading; 0 below NODE_REACH_LOADING_LEVEL */
+    uint32_t loading;                   /* 1: see lambdas__loading */
     uint64_t clients[NODE_REACH_WORDS]; /* one bit for each client, chosen by its random ID */
 };
 _Static_assert(sizeof(struct node__reach) == 528, "frozen layout");
@@ -167,6 +166,9 @@ uint32_t discover__root_shards(const struct node *self);
 enum sluice_status join__ask(struct node *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
 /* Is node `owner` of the cluster in the identity running elsewhere, and answering? Blocks. */
 bool join__owner_runs(const struct node *self, uint16_t owner);
+/* Before the data directory of an old release is converted: asks the running members whether this node can work with
+ * them. VERSION: it cannot. */
+enum sluice_status join__check_releases(const struct node *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
 
 /* rebuild.c */
 uint64_t rebuild__incarnation_above(uint64_t known);
@@ -217,6 +219,15 @@ void members__follow_map(struct node *self, const struct map *map);
 /* levels.c: releases side by side. */
 void levels__follow_map(struct node *self, const struct map *map);
 
+/* barrier.c: see protocol/map/barrier.h. */
+bool barrier__holds(const struct node *self);
+/* Logs why the barrier holds, unless the other nodes may still be starting. */
+void barrier__report(const struct node *self, uint64_t now);
+/* True: the client's message in `event` was answered with an error. */
+bool barrier__refuses(struct node *self, const struct fabric_event *event);
+/* May this node start in the cluster with this status document? False: `why` says what to do. */
+bool barrier__admits(const struct node *self, const json_t *cluster, char *why, size_t why_size);
+
 /* data.c: the data directory: who it belongs to, its lock, and the count of starts. */
 enum sluice_status data__open(struct node *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
 void data__close(struct node *self);
@@ -249,6 +260,8 @@ bool links__alone(const struct node *self);
 void links__dial(struct node *self, uint64_t now);
 uint64_t links__next_ns(const struct node *self);
 void links__close_marked(struct node *self);
+/* For the participant. The shards use the next two, which also heed participant_withholds. */
+void links__send_node(void *arg, uint16_t node, const struct slice *parts, unsigned count);
 void links__send_peer(void *arg, uint16_t node, const struct slice *parts, unsigned count);
 void links__send_peer_stream(void *arg, uint16_t node, uint64_t stream, const struct slice *parts, unsigned count,
                              struct buf *payload);

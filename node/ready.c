@@ -7,17 +7,20 @@
 #include "core/shard/replication/peer.h"
 #include "core/shard/retention/orphans.h"
 #include "node/node__.h"
+#include "protocol/map/barrier.h"
 
 #define READY_EVERY_NS (500 * NS_PER_MS)
 #define READY_SOON_NS  (10 * NS_PER_MS)
 #define SILENT_NS      NS_PER_S /* the links of a frozen or cut-off node stay up, and nobody should wait for it */
 /* Longer than DNS caches usually keep a name. A client that can never reach this node delays it by this much. */
 #define REACH_WAIT_NS (60 * NS_PER_S)
+#define UNREADY_BEHIND_BARRIER                                                                                         \
+    "the upgrade is not finished: a member has not registered with release " BARRIER_RELEASE " or later"
 
 static struct node__reach own_reach(struct node *self, uint64_t now)
 {
     struct node__reach reach = {.rebuilding = participant_rebuilding(self->participant)};
-    reach.loading = lambdas__loading(self, now) && node__map(self)->level >= NODE_REACH_LOADING_LEVEL;
+    reach.loading = !barrier__holds(self) && lambdas__loading(self, now);
     for (size_t i = 0; i < self->member_count; i++)
         if (self->members[i].link != NULL && self->members[i].known && now < self->members[i].heard_ns + SILENT_NS)
             reach.nodes |= UINT64_C(1) << self->members[i].id;
@@ -107,9 +110,13 @@ void ready__look(struct node *self)
     const struct node__reach reach = own_reach(self, now);
     tell_peers(self, &reach);
     spread__look(self);
-    orphans_collect(self->host);
+    if (barrier__holds(self))
+        barrier__report(self, now);
+    else
+        orphans_collect(self->host);
     host_set_unreached(self->host, last_choices(self, now));
-    const char *why = participant_unready(self->participant, node_ready(self));
+    const char *why =
+        barrier__holds(self) ? UNREADY_BEHIND_BARRIER : participant_unready(self->participant, node_ready(self));
     if (why == NULL)
         lambdas__ready(self);
     if (why == NULL && !self->reached) {

@@ -1,6 +1,7 @@
 /* Each node's state, links, disk, memory, clock and release, as the cluster reports them. */
 #include "cli/doctor/checks.h"
 #include "cli/doctor/values.h"
+#include "protocol/map/barrier.h"
 
 #define VOLATILE_PERCENT_MAX 90
 #define LEAD_MS_MAX          2000
@@ -197,6 +198,28 @@ static long long highest_level(const json_t *node)
     return json_integer_value(json_array_get(json_object_get(node, "levels"), 1));
 }
 
+/* False: the cluster is behind the upgrade barrier. */
+static bool check_barrier(struct findings *out, const json_t *status)
+{
+    const long long level = member_number(status, "level");
+    if (level == 0 || level >= BARRIER_LEVEL)
+        return true;
+    char text[BARRIER_TEXT_BYTES];
+    uint64_t behind = 0;
+    size_t i;
+    const json_t *node;
+    json_array_foreach(json_object_get(status, "nodes"), i, node)
+    {
+        if (!member_is(node, "membership", "gone") && !member_is(node, "membership", "joining") &&
+            highest_level(node) < BARRIER_LEVEL)
+            behind |= node_bit(member_number(node, "id"));
+    }
+    barrier_describe((uint32_t)level, behind, text);
+    findings_add(out, FINDING_FAILURE, "versions", "%s", text);
+    findings_advise(out, "No data is lost meanwhile. See \"Upgrades\" in the manual.");
+    return false;
+}
+
 /* A node of the first release reports no version, but its level is lower. */
 static void check_versions(struct findings *out, const json_t *status)
 {
@@ -240,5 +263,6 @@ void doctor_check_nodes(struct findings *out, const json_t *status)
     (void)each_node(out, status, false, check_volatile);
     findings_pass(out, "volatile", "volatile pools use less than %d%% of their memory", VOLATILE_PERCENT_MAX);
     check_clocks(out, status);
-    check_versions(out, status);
+    if (check_barrier(out, status))
+        check_versions(out, status);
 }

@@ -431,6 +431,8 @@ static void go(struct job *job)
 void sluice_cluster(struct sluice_client *client, const struct sluice_call *call, sluice_done done, void *arg)
 {
     struct cluster_job *self = job__create(client, sizeof(*self), call, done, arg, cluster_deinit);
-    if (self != NULL)
-        job__later(&self->job, go);
+    if (self == NULL)
+        return;
+    self->job.passes_barrier = true;
+    job__later(&self->job, go);
 }

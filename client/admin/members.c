@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "client/control__.h"
-#include "client/level.h"
 
 /* --- Changes of the members --- */
 
@@ -66,12 +65,6 @@ static void name_fresh(const struct map *map, json_t *document)
 static void members_go(struct job *job)
 {
     struct members_job *self = (struct members_job *)job;
-    if (strcmp(json_string_value(json_object_get(self->document, "change")), "balancing_set") == 0 &&
-        job->client->map->level < MAP_LEVEL_BALANCE) {
-        level__refuse(job, members_go, SLUICE_CONFLICT, "balancing needs cluster level 6; upgrade all nodes first");
-        job->status = SLUICE_CONFLICT; /* also if it waits in vain: the API has 409 for a missing initial member */
-        return;
-    }
     name_fresh(job->client->map, self->document);
     if (!change__send(&self->change, job, json_incref(self->document), members_changed))
         job__fail(job, SLUICE_MEMORY, "no memory; nothing was changed");
@@ -83,6 +76,7 @@ void sluice_node_change(struct sluice_client *client, const struct sluice_call *
     struct members_job *self = job__create(client, sizeof(*self), call, done, arg, members_deinit);
     if (self == NULL)
         return;
+    self->job.passes_barrier = barrier_allows_change(change);
     self->document = json == NULL ? json_object() : json_loads(json, JSON_REJECT_DUPLICATES, NULL);
     if (!json_is_object(self->document))
         job__refuse(&self->job, SLUICE_INVALID, "expected a JSON object");
@@ -157,6 +151,7 @@ void sluice_transfer(struct sluice_client *client, const struct sluice_call *cal
     struct transfer_job *self = job__create(client, sizeof(*self), call, done, arg, transfer_deinit);
     if (self == NULL)
         return;
+    self->job.passes_barrier = true;
     self->text = strdup(json);
     if (self->text == NULL)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory; nothing was moved");

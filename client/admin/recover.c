@@ -53,6 +53,7 @@ void sluice_recover(struct sluice_client *client, const struct sluice_call *call
     struct single_job *self = job__single(client, call, done, arg);
     if (self == NULL)
         return;
+    self->job.passes_barrier = true;
     self->owned = strdup(json);
     if (self->owned == NULL)
         job__refuse(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");

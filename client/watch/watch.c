@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "client/admin/retained.h"
-#include "client/level.h"
 #include "client/watch/watch__.h"
 #include "core/base/panic.h"
 #include "core/base/timestamp.h"
@@ -267,21 +266,32 @@ static void cut_known(struct cut *cut, const struct reply *failed)
     begin(self);
 }
 
+/* A client's first map may be one that a node is still replaying, so a watch that has waited for it waits a little
+ * longer. Any other ends soon: it has no deadline, before which the caller would need the reason. */
+static void await_barrier(struct sluice_watch *self)
+{
+    const uint64_t now = clock_monotonic_ns();
+    const bool is_first = self->barred_ns == 0; /* the caller may be starting it, and expects no event yet */
+    if (is_first)
+        self->barred_ns = now;
+    if (is_first || (self->precedes_map && now - self->barred_ns < BARRIER_WAIT_NS))
+        retry_later(self);
+    else
+        watch__end(self, SLUICE_UNAVAILABLE, self->client->barrier);
+}
+
 static void begin(struct sluice_watch *self)
 {
     uint32_t *shards = NULL;
     size_t count = 0;
     if (self->client->map == NULL || self->cutting)
         return;
-    if (self->log) {
-        subscribe_logs(self);
+    if (barrier_holds(self->client->map)) {
+        await_barrier(self);
         return;
     }
-    if (self->filter.labels_size > 0 && !client__labels(self->client)) {
-        if (sluice__level_pending(self->client))
-            watch__end(self, SLUICE_UNAVAILABLE, LEVEL_PENDING_ERROR);
-        else
-            watch__end(self, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
+    if (self->log) {
+        subscribe_logs(self);
         return;
     }
     if (!self->in_history && !has_come(self->client, self->from.time)) {
@@ -454,6 +464,7 @@ static struct sluice_watch *watch_create(struct sluice_client *client, const cha
     struct sluice_watch *self = calloc(1, sizeof(*self));
     if (self == NULL)
         return NULL;
+    self->precedes_map = client->map == NULL;
     self->pattern = text__dup(pattern, size);
     if (self->pattern == NULL) {
         free(self);
@@ -518,11 +529,6 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
     if (wrong != NULL) {
         snprintf(error, 256, "%s", wrong);
         return SLUICE_INVALID;
-    }
-    if (options->filter.labels_size > 0 && client->map != NULL && !client__labels(client)) {
-        const bool pending = sluice__level_pending(client);
-        snprintf(error, 256, "%s", pending ? LEVEL_PENDING_ERROR : STORED_TYPE_LEVEL_ERROR);
-        return pending ? SLUICE_UNAVAILABLE : SLUICE_INVALID;
     }
     enum sluice_status status =
         pattern_compile(options->kind, options->pattern, options->pattern_size, &compiled, error, 256);

@@ -8,9 +8,11 @@
 
 #include "core/cluster/participant__.h"
 #include "core/shard/sync_times.h"
+#include "protocol/map/barrier.h"
 #include "protocol/map/generation.h"
 
 #define REGISTER_EVERY_NS (200 * NS_PER_MS)
+#define BOOTSTRAP_LOOK_NS (20 * NS_PER_MS)
 #define SETTLE_EVERY_NS   (50 * NS_PER_MS)
 #define SETTLE_REPORT_MAX 256 /* shards in one report */
 /* Each report makes a map that every node must read, so a node waits between two reports: this long for every 8 nodes.
@@ -60,8 +62,13 @@ void arrival__register(struct participant *self, uint64_t now)
     self->register_at_ns = now + REGISTER_EVERY_NS;
     const struct map *map = participant_map(self);
     if (map == NULL) {
-        if (self->options.joined == 0 && self->options.founders != 0)
+        if (self->options.joined != 0 || self->options.founders == 0)
+            return;
+        /* The change carries a timestamp, and only the leader's is certain to precede the commit. */
+        if (host_leads(self->host) > 0)
             bootstrap(self);
+        else
+            self->register_at_ns = now + BOOTSTRAP_LOOK_NS;
         return;
     }
     if (self->options.survivors != 0 && map->recovery.generation < generation_of(self->options.incarnation)) {
@@ -80,7 +87,7 @@ void arrival__register(struct participant *self, uint64_t now)
     }
     const char *labels = self->options.labels == NULL ? "" : self->options.labels;
     if (!returns && node->state != MAP_NODE_JOINING && node->incarnation == self->options.incarnation &&
-        node->level_max == MAP_LEVEL && (map->level < MAP_LEVEL_LABELS || strcmp(node->labels, labels) == 0)) {
+        node->level_max == MAP_LEVEL && (barrier_holds(map) || strcmp(node->labels, labels) == 0)) {
         self->register_at_ns = UINT64_MAX; /* until another map says otherwise */
         return;
     }
@@ -295,7 +302,6 @@ void arrival__offer_leads(struct participant *self, const struct map *map, uint6
 {
     struct leading leading = {.participant = self, .map = map, .disk = self->disk, .now = now};
     self->lead_at_ns = now + LEAD_EVERY_NS;
-    /* Leaders of an older release know nothing of clocks, but they offer no leadership to a full node. */
     if (self->disk != PARTICIPANT_SOUND || host_steady(self->host)->state == STEADY_SKEWED)
         exchange__tell_full(self);
     host_each_group(self->host, offer_lead, &leading);

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "core/base/text.h"
 #include "core/cluster/backfills__.h"
@@ -220,7 +219,7 @@ static enum sluice_status finish(struct edit *edit)
     if (change->outcome != SLUICE_OK || edit->next == NULL)
         return SLUICE_OK;
     edit->next->epoch++;
-    change__history_found(edit);
+    levels__finish(edit);
     change__stamp_selections(edit);
     change__stamp_loosenings(edit);
     change->text = change__follow_stages(edit) == SLUICE_OK ? map_format(edit->next) : NULL;
@@ -242,44 +241,6 @@ static enum sluice_status finish(struct edit *edit)
     return SLUICE_OK;
 }
 
-/* An initial member that has not started yet holds a new cluster at level 1. The level that the others support then
- * decides whether a refusal is final. This affects only the response: the map stays as it is. */
-static enum sluice_status reconsider(struct change *self, json_t *document)
-{
-    const struct map_node *missing = NULL;
-    uint32_t level = MAP_LEVEL;
-    for (size_t i = 0; i < self->map->node_count; i++) {
-        const struct map_node *node = &self->map->nodes[i];
-        if (node->incarnation != 0)
-            level = MIN(level, node->level_max);
-        else if (node->state == MAP_NODE_UP)
-            missing = node;
-    }
-    if (missing == NULL)
-        return SLUICE_OK;
-    struct change later = {.map = self->map, .time = self->time};
-    struct edit edit = {.change = &later, .document = document};
-    enum sluice_status status = copy_map(&edit);
-    if (status != SLUICE_OK)
-        return status;
-    edit.next->level = level;
-    status = dispatch(&edit);
-    if (later.outcome == SLUICE_OK)
-        change__refuse(&edit, SLUICE_BUSY,
-                       "this change needs the cluster level, which node %u has not reported yet; try again once that "
-                       "node has started",
-                       missing->id);
-    /* The missing member may be of an earlier release, so no other node is refused for its release yet. */
-    if (later.outcome != SLUICE_VERSION) {
-        self->outcome = later.outcome;
-        memcpy(self->words, later.words, sizeof(self->words));
-    }
-    if (edit.next != NULL)
-        map_destroy(edit.next);
-    free(later.reply);
-    return status;
-}
-
 enum sluice_status change_apply(struct change *self, const char *json, size_t size)
 {
     json_error_t where;
@@ -293,11 +254,8 @@ enum sluice_status change_apply(struct change *self, const char *json, size_t si
     enum sluice_status status = copy_map(&edit);
     if (status == SLUICE_OK)
         change__check_owner(&edit);
-    if (status == SLUICE_OK && self->outcome == SLUICE_OK) {
+    if (status == SLUICE_OK && self->outcome == SLUICE_OK)
         status = dispatch(&edit);
-        if (status == SLUICE_OK && self->outcome != SLUICE_OK && self->map != NULL && self->map->level == 1)
-            status = reconsider(self, edit.document);
-    }
     if (status == SLUICE_OK && self->outcome == SLUICE_OK)
         change__check_owner(&edit);
     if (status == SLUICE_OK)
@@ -312,7 +270,8 @@ enum sluice_status change_apply(struct change *self, const char *json, size_t si
     return status;
 }
 
-char *cluster_bootstrap(const uint8_t cluster[16], const uint16_t *nodes, size_t node_count, size_t root_shards)
+char *cluster_bootstrap(const uint8_t cluster[16], const uint16_t *nodes, size_t node_count, size_t root_shards,
+                        uint32_t level, uint64_t time)
 {
     struct map map = {.next_shard = 1};
     struct map_pool root = {
@@ -324,7 +283,8 @@ char *cluster_bootstrap(const uint8_t cluster[16], const uint16_t *nodes, size_t
         return NULL;
     map.node_count = node_count;
     for (size_t i = 0; i < node_count; i++)
-        map.nodes[i] = (struct map_node){.id = nodes[i], .level_min = 1, .level_max = 1};
+        map.nodes[i] = (struct map_node){.id = nodes[i], .level_min = 1, .level_max = (uint16_t)level};
+    levels__found(&map, level, time);
     map.pools = &root;
     map.pool_count = 1;
     if (change__add_shards(&map, &root, 0, root_shards) == SLUICE_OK)

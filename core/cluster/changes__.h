@@ -38,6 +38,12 @@ bool change__retention(struct edit *edit, const json_t *policy, struct map_limit
 bool change__backlog(struct edit *edit, const json_t *policy, struct map_backlog *out);
 enum sluice_status change__hold(struct edit *edit, const char *what) SLUICE_MUST_CHECK;
 
+/* levels.c: gives the map of a new cluster its level; raises the level to what all members support; and, after any
+ * change, records the effects of a rise that need the change's timestamp. */
+void levels__found(struct map *map, uint32_t level, uint64_t time);
+void levels__raise(struct map *map);
+void levels__finish(struct edit *edit);
+
 /* loosening.c: after any change, sets each pool's loosened_ns. */
 void change__stamp_loosenings(struct edit *edit);
 
@@ -46,7 +52,6 @@ void change__stamp_loosenings(struct edit *edit);
 enum sluice_status change__history(struct edit *edit, const char *name) SLUICE_MUST_CHECK;
 /* Starts a new history of the whole store; from MAP_LEVEL_IDENTITY on. */
 void change__history_start(struct edit *edit, enum map_history_cause cause);
-void change__history_found(struct edit *edit);
 void change__history_pool_policy(struct edit *edit, struct map_pool *pool);
 void change__history_pool_live(struct edit *edit, struct map_pool *pool);
 enum sluice_status change__history_pool_removed(struct edit *edit, const struct map_pool *pool) SLUICE_MUST_CHECK;

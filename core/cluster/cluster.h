@@ -44,7 +44,9 @@ const char *cluster_map_text(const struct cluster *self);
 #define CLUSTER_REPLICAS        3
 #define CLUSTER_SHARDS_MAX      4096
 #define CLUSTER_POOL_SHARDS_MAX 256
-/* The first change of a fresh cluster: nodes 1 … and the root pool over them. Heap text; NULL when memory is out. */
-char *cluster_bootstrap(const uint8_t cluster[16], const uint16_t *nodes, size_t node_count, size_t root_shards);
+/* The first change of a fresh cluster at `level`: its nodes and the root pool over them. `time` identifies its history,
+ * and must not be later than the change's commit timestamp. Heap text; NULL when memory is out. */
+char *cluster_bootstrap(const uint8_t cluster[16], const uint16_t *nodes, size_t node_count, size_t root_shards,
+                        uint32_t level, uint64_t time);
 
 #endif

@@ -5,6 +5,7 @@
 #include "core/base/log/repeat.h"
 #include "core/cluster/participant__.h"
 #include "core/shard/replication/peer.h"
+#include "protocol/map/barrier.h"
 
 /* Kinds of peer messages that are between nodes, above those of the shards. */
 enum exchange_kind {
@@ -105,6 +106,13 @@ bool participant_refuses(const struct participant *self, uint16_t node)
     return peer->standing >= PARTICIPANT_UNCHECKED || (peer->greeted && map != NULL && peer->level_max < map->level);
 }
 
+bool participant_withholds(const struct participant *self, uint16_t node)
+{
+    const struct participant__peer *peer = &self->peers[node];
+    /* Beyond the barrier, an older peer stops at this node's greeting, which precedes everything else. */
+    return peer->greeted ? peer->level_max < BARRIER_LEVEL : barrier_holds(participant_map(self));
+}
+
 static void tell(struct participant *self, uint16_t node)
 {
     const struct map *map = participant_map(self);
@@ -159,6 +167,14 @@ static void on_greeting(struct participant *self, uint16_t from, const void *dat
         return;
     }
     memcpy(&greeting, data, sizeof(greeting));
+    if (greeting.level_max < BARRIER_LEVEL) {
+        LOG_WARN_ONCE("cluster", "node %u " PARTICIPANT_TOO_OLD, from);
+        peer->greeted = true;
+        peer->level_max = greeting.level_max;
+        peer->holds_map = false;
+        peer->standing = PARTICIPANT_REFUSED;
+        return;
+    }
     uint32_t level = map == NULL ? MAP_LEVEL_MIN : map->level;
     if (greeting.level_max < level || greeting.level_min > MAP_LEVEL)
         LOG_WARN_ONCE("cluster",

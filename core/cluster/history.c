@@ -30,15 +30,6 @@ void change__history_start(struct edit *edit, enum map_history_cause cause)
     edit->next->history = (struct map_history){.id = id, .cause = cause};
 }
 
-/* The bootstrap entry cannot carry the identity, because an initial member may run a release that would drop it. A
- * cluster that goes from level 1 straight to this level has never had such a member. */
-void change__history_found(struct edit *edit)
-{
-    const struct map *before = edit->change->map;
-    if (before != NULL && before->level == 1 && recorded(edit))
-        change__history_start(edit, MAP_HISTORY_FOUNDED);
-}
-
 static bool read_backup_id(const struct edit *edit, const char *name, char out[MAP_BACKUP_ID_BYTES])
 {
     const char *text = json_string_value(json_object_get(edit->document, name));

@@ -40,9 +40,6 @@ void change__stamp_loosenings(struct edit *edit)
     const struct map *map = edit->change->map;
     if (map == NULL || edit->next->level < MAP_LEVEL_LOOSENED)
         return;
-    /* A cluster that comes from level 1 starts a new history, which no earlier backup belongs to. */
-    if (map->level > 1 && map->level < MAP_LEVEL_LOOSENED)
-        edit->next->loosened_known_ns = edit->change->time;
     for (size_t i = 0; i < edit->next->pool_count; i++) {
         struct map_pool *after = &edit->next->pools[i];
         const struct map_pool *before = map_pool_find(map, after->prefix, strlen(after->prefix));

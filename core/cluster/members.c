@@ -7,7 +7,6 @@
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/topology.h"
-#include "protocol/lambda/conventions.h"
 
 #define NODE_ID_MAX      63u
 #define ADDRESSES_MAX    8u
@@ -25,28 +24,6 @@ static struct map_node *node_of(struct map *map, uint64_t id)
 }
 
 /* ---- Levels ---- */
-
-/* The level rises once every node that belongs to the cluster understands it, and never falls. It follows from what
- * they said alone, not from what the release that applies this understands: the map is the same everywhere, and a node
- * that does not understand its level stops. */
-static void raise_level(struct map *map)
-{
-    uint32_t level = UINT32_MAX;
-    for (size_t i = 0; i < map->node_count; i++)
-        if (map->nodes[i].state != MAP_NODE_GONE && map->nodes[i].state != MAP_NODE_JOINING &&
-            map->nodes[i].level_max < level)
-            level = map->nodes[i].level_max;
-    if (level <= map->level || level > UINT16_MAX)
-        return;
-    if (map->level == 1 && level >= MAP_LEVEL_HEALING)
-        map->heals_by_default = true;
-    if (map->level == 1 && level >= MAP_LEVEL_BALANCE)
-        map->balancing = true;
-    for (size_t i = 0; level >= LAMBDA_CONVENTIONS_LEVEL && i < map->lambda_count; i++)
-        for (struct map_lambda *lambda = &map->lambdas[i]; lambda != NULL; lambda = lambda->canary)
-            lambda->options.conventions = lambda_conventions_of(map, lambda);
-    map->level = level;
-}
 
 /* A node that does not say what it understands is of the first release. False: it does not understand the cluster. */
 static bool level_understood(struct edit *edit, uint64_t node, uint16_t *low, uint16_t *high)
@@ -79,7 +56,7 @@ void membership__finish_drains(struct map *map)
         if ((node->state == MAP_NODE_DRAINING || node->absence == MAP_NODE_DEAD) && !replicas__held(map, node->id))
             node->state = MAP_NODE_GONE;
     }
-    raise_level(map);
+    levels__raise(map);
 }
 
 static size_t shards_moving(const struct map *map)
@@ -243,7 +220,7 @@ enum sluice_status membership__register(struct edit *edit)
         node->absence = MAP_NODE_RETURNED;
     if (arrives || returns)
         node->state = MAP_NODE_UP;
-    raise_level(map);
+    levels__raise(map);
     enum sluice_status status = set_addresses(node, addresses);
     if (status != SLUICE_OK)
         return status;

@@ -8,6 +8,7 @@
 
 #include "core/cluster/cluster.h"
 #include "core/shard/host.h"
+#include "protocol/map/barrier.h"
 
 struct participant;
 
@@ -87,6 +88,10 @@ void participant_send(struct participant *self, uint16_t node, uint8_t kind, con
 /* Does that node not understand the level at which the cluster works, or was its data directory not accepted? Then
  * nothing that it says to shards counts. */
 bool participant_refuses(const struct participant *self, uint16_t node);
+/* Whether the shards must send nothing to that node, because its release may be too old to apply their entries. */
+bool participant_withholds(const struct participant *self, uint16_t node);
+#define PARTICIPANT_TOO_OLD                                                                                            \
+    "runs a release before " BARRIER_RELEASE ", and is ignored: stop it, upgrade it and start it"
 
 /* What this node's disk is worth. Where it is not sound others are to lead. */
 enum participant_disk {

@@ -20,7 +20,7 @@
 struct participant__peer {
     bool up; /* there is a link */
     enum {
-        PARTICIPANT_UNASKED, /* no link, or a release that does not report its data directory */
+        PARTICIPANT_UNASKED, /* no link, or one without reports of the data directory */
         PARTICIPANT_CHECKED,
         PARTICIPANT_UNCHECKED,
         PARTICIPANT_REFUSED,

@@ -10,8 +10,7 @@
 #include "protocol/large.h"
 #include "protocol/map/generation.h"
 
-#define ERASE_EVERY_NS    (50 * NS_PER_MS) /* a shard at a time */
-#define MEMBERS_MAP_LEVEL 3u               /* from it on members entries say which map they follow */
+#define ERASE_EVERY_NS (50 * NS_PER_MS) /* a shard at a time */
 
 /* A group begins with its founders, the preferred leader first. Whoever joins later begins there too: it is none of
  * them any more, and the log teaches it what became of the members, one step at a time. */
@@ -177,12 +176,10 @@ static void join(struct participant *self, const struct map *map, const struct m
 /* Tells the replica what the map wants of it. */
 static void want(struct participant *self, const struct map *map, const struct map_shard *shard)
 {
-    bool told = map->level >= MEMBERS_MAP_LEVEL;
     struct host_wanted nodes[MAP_REPLICAS_MAX];
     for (size_t i = 0; i < shard->replica_count; i++)
         nodes[i] = (struct host_wanted){.node = shard->replicas[i].node, .since = shard->replicas[i].since};
-    host_group_want(self->host, shard->id, nodes, (uint32_t)shard->replica_count, told ? map->epoch : 0,
-                    told ? shard->moving : 0);
+    host_group_want(self->host, shard->id, nodes, (uint32_t)shard->replica_count, map->epoch, shard->moving);
     host_group_shrinking(self->host, shard->id, shard->shrinking);
     tell_lost(self, map, shard->id);
 }
@@ -348,7 +345,6 @@ void participant_follow(struct participant *self)
         rebuild_outdated(self, map);
     if (map == NULL || self->failed || map->epoch <= self->map_epoch_seen)
         return;
-    /* A new cluster reaches its level when its nodes have registered, and the first writes should find it there. */
     if (self->map_epoch_seen == 0 || self->register_at_ns == UINT64_MAX)
         self->register_at_ns = 0;
     self->map_epoch_seen = map->epoch;

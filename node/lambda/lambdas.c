@@ -170,7 +170,7 @@ void lambdas__rise(struct node *node)
 void lambdas__map_changed(struct node *node)
 {
     struct node__lambdas *self = node->lambdas;
-    if (self->closed)
+    if (self->closed || barrier__holds(node))
         return;
     replicas__follow(self);
     next_backfills__follow(&self->next_backfills, node__map(node));

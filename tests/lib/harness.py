@@ -161,9 +161,9 @@ class Cluster:
         self.gateway.start()
         if wait:
             self.wait_ready()
-            # A majority takes writes, but most features need the level that the last founder brings. It may never come.
+            # A majority takes writes, but most tests count on every node. One may never come.
             with contextlib.suppress(AssertionError):
-                self.wait_for(lambda: self.status().get("level") != 1, 5, "the level does not rise")
+                self.wait_for(lambda: all(node["incarnation"] != "0" for node in self.status().get("nodes", ())), 5, "a node does not register")
         return self
 
     @functools.cached_property

@@ -10,7 +10,7 @@
 
 enum { USAGE_VOTES = 1, USAGE_CATCHES_UP = 2, USAGE_LEADS = 4 };
 
-/* Storage nodes send this to the map's replicas from MAP_LEVEL_BALANCE on. Little-endian. */
+/* Storage nodes send this to the map's replicas. Little-endian. */
 struct usage_report {
     uint64_t map_epoch;
     uint64_t time_ns; /* the sender's monotonic clock */

@@ -4,6 +4,7 @@
 
 #include "core/cluster/balance/balance__.h"
 #include "core/cluster/participant__.h"
+#include "protocol/map/barrier.h"
 
 #define REPLICA_MARGIN 0.92
 #define LEADER_MARGIN  0.88
@@ -277,8 +278,8 @@ void balancer__tick(struct participant *self, const struct map *map, uint64_t no
     struct balance *balance = &self->balance;
     struct round round = {.participant = self, .map = map, .now = now};
     follow_map(balance, map, now);
-    if (map->level < MAP_LEVEL_BALANCE || !self->monitor.leads_map || self->monitor.minority_ticks != 0 ||
-        !balance->has_news || !gather__usage(self, map, &round.usage))
+    if (barrier_holds(map) || !self->monitor.leads_map || self->monitor.minority_ticks != 0 || !balance->has_news ||
+        !gather__usage(self, map, &round.usage))
         return;
     if (round.usage.copying)
         balance->copied_ns = now;

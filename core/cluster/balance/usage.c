@@ -6,6 +6,7 @@
 #include "core/cluster/balance/balance__.h"
 #include "core/cluster/participant__.h"
 #include "core/shard/refill/refill.h"
+#include "protocol/map/barrier.h"
 
 #define REPORT_EVERY_NS (30 * NS_PER_S)
 #define REPEATS         10u /* after a change, because the measurement of sizes lags behind */
@@ -107,8 +108,8 @@ void usage__tick(struct participant *self, const struct map *map, uint64_t now)
     const uint64_t room = self->disk == PARTICIPANT_SOUND ? self->monitor.space.room_bytes : 0;
     if (balance->report_due_ns == 0)
         balance->report_due_ns = now + REPORT_EVERY_NS;
-    if (map->level < MAP_LEVEL_BALANCE || self->options.compute || balance->file_system == 0 ||
-        self->disk == PARTICIPANT_DAMAGED || paxos_mask_count(replicas__usable(map)) < 2)
+    if (barrier_holds(map) || self->options.compute || balance->file_system == 0 || self->disk == PARTICIPANT_DAMAGED ||
+        paxos_mask_count(replicas__usable(map)) < 2)
         return;
     if (replicas_can_move(map) && has_changed(balance, map, room))
         balance->repeats = REPEATS;

@@ -16,6 +16,7 @@
 #include "core/cluster/healing/healing__.h"
 #include "core/cluster/participant__.h"
 #include "core/cluster/placement.h"
+#include "protocol/map/barrier.h"
 
 #define DEFAULT_AFTER_NS (900 * NS_PER_S)
 #define TICK_NS_MAX      (2 * NS_PER_S) /* a longer gap means that this node was paused */
@@ -40,7 +41,7 @@ static const struct monitor__report *own_report(const struct participant *self)
 uint64_t monitor_replace_after_ns(const struct participant *self)
 {
     const struct map *map = participant_map(self);
-    if (map == NULL || map->level < MAP_LEVEL_HEALING)
+    if (map == NULL || barrier_holds(map))
         return REPLACE_NEVER;
     uint64_t longest = self->options.replace_after_ns;
     for (size_t i = 0; i < map->node_count; i++) {
@@ -246,7 +247,7 @@ void monitor__tick(struct participant *self, const struct map *map, uint64_t now
 {
     const uint64_t elapsed_ns = MIN(now - self->monitor.ticked_ns, TICK_NS_MAX);
     self->monitor.ticked_ns = now;
-    if (map->level < MAP_LEVEL_HEALING || self->options.compute)
+    if (barrier_holds(map) || self->options.compute)
         return;
     self->monitor.leads_map = false;
     host_each_group(self->host, note_map_leader, &self->monitor.leads_map);

@@ -17,7 +17,7 @@ void monitor_sample_activities(struct participant *self, struct activities *out)
 
 /* ---- Within core/cluster ---- */
 
-/* Storage nodes send this to each other from MAP_LEVEL_HEALING on. Little-endian. */
+/* Storage nodes send this to each other. Little-endian. */
 struct monitor__report {
     uint64_t hears;            /* a mask of the nodes whose heartbeats arrive, and the sender */
     uint64_t replace_after_ns; /* the sender's option; 0: not set */

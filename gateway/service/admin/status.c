@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "api/sluice_quota.h"
+#include "client/level.h"
 #include "gateway/mirror/mirror.h"
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/admin/quotas.h"
@@ -27,6 +28,8 @@ static const char *why_not_ready(const struct service *service, bool one_node)
         return "this gateway is shutting down";
     if (one_node ? sluice_reachable(service->client) : sluice_ready(service->client))
         return NULL;
+    if (sluice_reachable(service->client) && sluice__barrier(service->client) != NULL)
+        return sluice__barrier(service->client);
     return sluice_reachable(service->client)
                ? "no majority of the nodes responds, or they have no quorum; look at the nodes' logs"
                : "no node responds; look at the nodes' logs and at --nodes";

@@ -242,7 +242,7 @@ void bed_map(struct bed *self, const char *pools, const char *shards, uint32_t n
         bytes_printf(&out,
                      "{\"format\":1,\"epoch\":%llu,\"level\":%u,\"cluster\":\"0102030405060708090a0b0c0d0e0f10\","
                      "\"next_shard\":%u,\"nodes\":[",
-                     (unsigned long long)self->epoch, self->level == 0 ? 1 : self->level, next_shard),
+                     (unsigned long long)self->epoch, self->level == 0 ? MAP_LEVEL : self->level, next_shard),
         SLUICE_OK);
     for (unsigned i = 0; i < self->count; i++)
         cr_assert_eq(bytes_printf(&out, "%s{\"id\":%u,\"incarnation\":\"1\",\"addresses\":[\"%s\"]}", i == 0 ? "" : ",",

@@ -46,7 +46,7 @@ struct bed {
     struct sluice_client *client;
     char *map;           /* NULL: nodes don't tell it yet */
     const char *lambdas; /* of the map that is made next: JSON, "{…},{…}"; NULL: none */
-    unsigned level;      /* of that map; 0: the first */
+    unsigned level;      /* of that map; 0: the latest */
     uint64_t epoch;
     uint64_t time; /* of every message */
     bool old;      /* nodes of a release that does not say how new its map is */

@@ -29,7 +29,7 @@ static void found(unsigned level)
 {
     static const uint8_t cluster[16] = {1};
     static const uint16_t node = 1;
-    char *change = cluster_bootstrap(cluster, &node, 1, CLUSTER_ROOT_SHARDS);
+    char *change = cluster_bootstrap(cluster, &node, 1, CLUSTER_ROOT_SHARDS, 1, 0);
     map = NULL;
     memset(&last, 0, sizeof(last));
     cr_assert_eq(apply(change), SLUICE_OK);

@@ -11,7 +11,7 @@ static void found(size_t nodes)
 {
     static const uint8_t cluster[16] = {1, 2, 3};
     static const uint16_t ids[] = {1, 2, 3, 4, 5};
-    char *change = cluster_bootstrap(cluster, ids, nodes, CLUSTER_ROOT_SHARDS), text[128];
+    char *change = cluster_bootstrap(cluster, ids, nodes, CLUSTER_ROOT_SHARDS, 1, 0), text[128];
     map = NULL;
     memset(&last, 0, sizeof(last));
     cr_assert_eq(apply(change), SLUICE_OK, "%s", last.words);
@@ -59,7 +59,7 @@ Test(changes, bootstrap_happens_once)
 {
     static const uint8_t other[16] = {9};
     static const uint16_t ids[] = {1};
-    char *change = cluster_bootstrap(other, ids, 1, CLUSTER_ROOT_SHARDS);
+    char *change = cluster_bootstrap(other, ids, 1, CLUSTER_ROOT_SHARDS, 1, 0);
     uint64_t epoch = map->epoch;
     cr_assert_eq(apply(change), SLUICE_OK);
     cr_assert_eq(map->epoch, epoch);

@@ -26,10 +26,9 @@ Test(event_time_unit, it_and_sizes_with_units_need_level_4)
     static const char unit[] = "{\"change\":\"pool_begin\",\"prefix\":\"\",\"policy\":{\"event_time_unit\":\"ms\"}}";
     static const char size[] =
         "{\"change\":\"pool_begin\",\"prefix\":\"\",\"policy\":{\"retention\":{\"bytes\":\"1G\"}}}";
-    char *bootstrap = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, CLUSTER_ROOT_SHARDS);
+    char *bootstrap = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, CLUSTER_ROOT_SHARDS, 1, 0);
     cr_assert_eq(change(bootstrap), SLUICE_OK);
     free(bootstrap);
-    cr_assert(change(unit) == SLUICE_BUSY && change(size) == SLUICE_BUSY, "the node has not reported its level yet");
     cr_assert_eq(change("{\"change\":\"node_register\",\"node\":1,\"incarnation\":\"1\",\"levels\":[1,3]}"), SLUICE_OK);
     cr_assert(change(unit) == SLUICE_INVALID && change(size) == SLUICE_INVALID);
 

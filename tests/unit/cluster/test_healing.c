@@ -30,7 +30,7 @@ static enum sluice_status start(unsigned node, unsigned level)
 
 static void found(unsigned level)
 {
-    char *text = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1, 2, 3, 4, 5}, 5, 5);
+    char *text = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1, 2, 3, 4, 5}, 5, 5, 1, 0);
     cr_assert_eq(apply(text), SLUICE_OK);
     free(text);
     for (unsigned node = 1; node <= 5; node++)

@@ -39,7 +39,7 @@ static void start_release(unsigned level)
 
 static void bootstrap(void)
 {
-    char *change = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, CLUSTER_ROOT_SHARDS);
+    char *change = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, CLUSTER_ROOT_SHARDS, 1, 0);
     cr_assert_eq(apply("%s", change), SLUICE_OK);
     free(change);
 }

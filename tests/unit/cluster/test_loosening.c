@@ -17,7 +17,7 @@ static void start_release(unsigned level)
 
 static void bootstrap(void)
 {
-    char *change = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, 1);
+    char *change = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, 1, 1, 0);
     cr_assert_eq(apply(change), SLUICE_OK);
     free(change);
 }

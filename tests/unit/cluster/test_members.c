@@ -32,7 +32,7 @@ static void found(size_t nodes)
 {
     static const uint8_t cluster[16] = {1, 2, 3};
     static const uint16_t ids[] = {1, 2, 3, 4, 5, 6, 7};
-    char *text = cluster_bootstrap(cluster, ids, nodes, CLUSTER_ROOT_SHARDS);
+    char *text = cluster_bootstrap(cluster, ids, nodes, CLUSTER_ROOT_SHARDS, 1, 0);
     map = NULL;
     memset(&last, 0, sizeof(last));
     cr_assert_eq(apply(text), SLUICE_OK, "%s", last.words);
@@ -205,7 +205,7 @@ Test(members, the_level_rises_once_every_node_understands_it, .fini = close_map)
     free(last.reply);
     static const uint8_t cluster[16] = {1};
     static const uint16_t ids[] = {1, 2};
-    char *text = cluster_bootstrap(cluster, ids, 2, CLUSTER_ROOT_SHARDS);
+    char *text = cluster_bootstrap(cluster, ids, 2, CLUSTER_ROOT_SHARDS, 1, 0);
     map = NULL;
     memset(&last, 0, sizeof(last));
     cr_assert_eq(apply(text), SLUICE_OK);

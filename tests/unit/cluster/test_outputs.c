@@ -44,7 +44,7 @@ static enum sluice_status decide(const char *has_missed, uint64_t epoch)
 
 static void begin(void)
 {
-    char *first = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, 1);
+    char *first = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, 1, 1, 0);
     cr_assert_eq(apply(first), SLUICE_OK);
     free(first);
     cr_assert_eq(change("{\"change\":\"node_register\",\"node\":1,\"incarnation\":\"1\",\"addresses\":[],"

@@ -43,7 +43,7 @@ __attribute__((format(printf, 1, 2))) static enum sluice_status apply(const char
 
 static void found(unsigned level)
 {
-    char *change = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, CLUSTER_ROOT_SHARDS);
+    char *change = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, CLUSTER_ROOT_SHARDS, 1, 0);
     cr_assert_eq(apply("%s", change), SLUICE_OK);
     free(change);
     cr_assert_eq(

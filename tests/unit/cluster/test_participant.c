@@ -121,11 +121,15 @@ static const char *env_address(void *arg, unsigned index)
     return index == 0 ? "shm:one" : NULL;
 }
 
+static uint32_t founding_level; /* 0: the latest. Otherwise a second member, which never starts, keeps it there. */
+
 static char *env_bootstrap(void *arg)
 {
-    static const uint16_t nodes[] = {1};
+    static const uint16_t nodes[] = {1, 2};
     (void)arg;
-    return cluster_bootstrap(cluster_id, nodes, 1, CLUSTER_ROOT_SHARDS);
+    if (founding_level != 0)
+        return cluster_bootstrap(cluster_id, nodes, 2, CLUSTER_ROOT_SHARDS, founding_level, now_ns);
+    return cluster_bootstrap(cluster_id, nodes, 1, CLUSTER_ROOT_SHARDS, MAP_LEVEL, now_ns);
 }
 
 static bool env_map_comes(void *arg, const struct map *map)
@@ -240,6 +244,8 @@ Test(participant, founds_the_cluster_registers_and_leads_what_there_is)
     cr_assert_eq(node->state, MAP_NODE_UP);
     cr_assert_eq(node->incarnation, 1);
     cr_assert_eq(map->level, MAP_LEVEL);
+    cr_assert(map->history.cause == MAP_HISTORY_FOUNDED && map->history.id != 0);
+    cr_assert(map->heals_by_default && map->balancing && map->loosened_known_ns == 0);
     cr_assert_null(participant_unready(participant, false));
     cr_assert_eq(host_leads(host), CLUSTER_ROOT_SHARDS + 1);
 }
@@ -292,6 +298,37 @@ Test(participant, a_node_is_told_the_map_once_it_has_said_who_it_is)
     before = words;
     run(NS_PER_S);
     cr_assert_eq(words, before, "nothing is sent where there is no link");
+}
+
+static void greet_as(uint16_t node, uint32_t level_max)
+{
+    struct {
+        struct peer_header header;
+        uint64_t map_epoch;
+        uint32_t level_min, level_max, holds_map, level;
+    } greeting = {.header = {.magic = PEER_MAGIC, .version = PEER_VERSION, .kind = PEER_KIND_NODE},
+                  .level_min = 1,
+                  .level_max = level_max};
+    peer_header_seal(&greeting.header, &greeting.map_epoch, sizeof(greeting) - sizeof(greeting.header));
+    cr_assert(participant_message(participant, node, &greeting, sizeof(greeting)));
+}
+
+Test(participant, behind_the_barrier_shards_talk_only_to_peers_that_have_shown_a_recent_release)
+{
+    close_one();
+    founding_level = 1;
+    host = make_host(1);
+    participant = make(1, host, 2, 0);
+    run(2 * NS_PER_S);
+    cr_assert(barrier_holds(participant_map(participant)));
+    participant_link_up(participant, 2);
+    cr_assert(participant_withholds(participant, 2), "its release is not known yet");
+    greet_as(2, BARRIER_LEVEL - 1);
+    cr_assert(participant_withholds(participant, 2) && participant_refuses(participant, 2));
+    participant_link_down(participant, 2);
+    participant_link_up(participant, 2);
+    greet_as(2, BARRIER_LEVEL);
+    cr_assert_not(participant_withholds(participant, 2) || participant_refuses(participant, 2));
 }
 
 /* It was removed and placed anew while it was away: what it keeps is of before, and no log feeds that. */

@@ -34,7 +34,7 @@ static void start(unsigned node, unsigned level, const char *labels)
 
 static void found(unsigned level)
 {
-    char *text = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1, 2, 3}, 3, 8);
+    char *text = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1, 2, 3}, 3, 8, 1, 0);
     cr_assert_eq(apply(text), SLUICE_OK);
     free(text);
     for (unsigned node = 1; node <= 3; node++)

@@ -50,7 +50,7 @@ static void join(unsigned node, const char *role, const char *labels)
 /* Nodes 1 and 2 have disk=ssd. A node repeats its labels once the cluster has reached their level. */
 static void found(void)
 {
-    char *text = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1, 2, 3}, 3, CLUSTER_ROOT_SHARDS);
+    char *text = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1, 2, 3}, 3, CLUSTER_ROOT_SHARDS, 1, 0);
     map = NULL;
     memset(&last, 0, sizeof(last));
     cr_assert_eq(change("%s", text), SLUICE_OK);

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "client/admin/deploy.h"
+#include "client/level.h"
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "core/base/pattern.h"
@@ -934,6 +935,12 @@ void sluice_transfer(struct sluice_client *client, const struct sluice_call *req
     (void)request;
     snprintf(text, sizeof(text), "{\"asked\":%s}", json);
     control(client, SLUICE_OK, text, done, arg);
+}
+
+const char *sluice__barrier(const struct sluice_client *client)
+{
+    (void)client;
+    return NULL;
 }
 
 bool sluice_ready(const struct sluice_client *client)

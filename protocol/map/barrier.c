@@ -1,0 +1,44 @@
+#include "protocol/map/barrier.h"
+
+#include <stdio.h>
+#include <string.h>
+
+constexpr unsigned NODES_MAX = 64;
+
+bool barrier_allows_change(const char *change)
+{
+    return change != NULL && (strcmp(change, "node_add") == 0 || strcmp(change, "node_remove") == 0 ||
+                              strcmp(change, "node_replace") == 0);
+}
+
+void barrier_describe(uint32_t level, uint64_t nodes, char out[BARRIER_TEXT_BYTES])
+{
+    char list[NODES_MAX * sizeof("63,")] = "";
+    size_t size = 0;
+    for (uint64_t rest = nodes; rest != 0; rest &= rest - 1)
+        size += (size_t)snprintf(list + size, sizeof(list) - size, size == 0 ? "%d" : ", %d", __builtin_ctzll(rest));
+    if (nodes == 0) {
+        (void)snprintf(out, BARRIER_TEXT_BYTES, "the cluster is finishing its upgrade; try again");
+        return;
+    }
+    const bool several = (nodes & (nodes - 1)) != 0;
+    /* The members of a cluster at level 1 cannot change. */
+    (void)snprintf(out, BARRIER_TEXT_BYTES,
+                   "the cluster serves no data until its upgrade is finished: node%s %s %s not registered with "
+                   "release " BARRIER_RELEASE " or later; stop all nodes, upgrade them and start them all; %s",
+                   several ? "s" : "", list, several ? "have" : "has",
+                   level > 1 ? "remove a lost node with `sluice cluster remove ID`"
+                             : "start a lost node with its ID and an empty data directory");
+}
+
+void barrier_explain(const struct map *map, char out[BARRIER_TEXT_BYTES])
+{
+    uint64_t nodes = 0;
+    for (size_t i = 0; i < map->node_count; i++) {
+        const struct map_node *node = &map->nodes[i];
+        if ((node->state == MAP_NODE_UP || node->state == MAP_NODE_DRAINING) && node->level_max < BARRIER_LEVEL &&
+            node->id < NODES_MAX)
+            nodes |= UINT64_C(1) << node->id;
+    }
+    barrier_describe(map->level, nodes, out);
+}

@@ -1,0 +1,26 @@
+/* The upgrade barrier. A cluster whose map is below BARRIER_LEVEL serves only membership changes, status and recovery,
+ * and its nodes ignore peers that do not support that level. All other code can therefore assume that level. */
+#ifndef SLUICE_MAP_BARRIER_H
+#define SLUICE_MAP_BARRIER_H
+
+#include "protocol/map/map.h"
+
+#define BARRIER_LEVEL      7U
+#define BARRIER_RELEASE    "0.7.0" /* the first release that supports BARRIER_LEVEL */
+#define BARRIER_TEXT_BYTES 512U
+
+/* Whether the cluster is behind the barrier. A missing map says nothing, so the result is then false. */
+static inline bool barrier_holds(const struct map *map)
+{
+    return map != NULL && map->level < BARRIER_LEVEL;
+}
+
+/* Whether a client may make the map change with this name behind the barrier. `change` may be NULL. */
+bool barrier_allows_change(const char *change);
+
+/* The error message for a cluster at `level`. `nodes` is a mask of the members that keep it there. */
+void barrier_describe(uint32_t level, uint64_t nodes, char out[BARRIER_TEXT_BYTES]);
+/* The same for a map that is behind the barrier. */
+void barrier_explain(const struct map *map, char out[BARRIER_TEXT_BYTES]);
+
+#endif
