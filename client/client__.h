@@ -212,18 +212,6 @@ void lost_time__refused(struct sluice_client *self, uint64_t node_time);
 /* Stops the heartbeats (liveness.c). */
 void liveness__stop(struct sluice_client *client);
 
-/* Do all nodes understand trace contexts? */
-static inline bool client__traces(const struct sluice_client *self)
-{
-    return self->map != NULL && self->map->level >= WIRE_TRACES_LEVEL;
-}
-
-/* Do all nodes understand labels? */
-static inline bool client__labels(const struct sluice_client *self)
-{
-    return self->map != NULL && self->map->level >= WIRE_LABELS_LEVEL;
-}
-
 /* --- Links (link.c) ----------------------------------------------------------------------------------------------- */
 
 void link__event(void *arg, const struct fabric_event *event);

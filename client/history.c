@@ -68,7 +68,7 @@ static uint64_t derive(uint64_t history, uint64_t shard_epoch)
 
 uint64_t history__epoch(const struct map *map, const char *key, size_t size, uint64_t shard_epoch)
 {
-    uint64_t history = map->level < MAP_LEVEL_IDENTITY ? 0 : map_history_of_key(map, key, size);
+    uint64_t history = map_history_of_key(map, key, size);
     return history == 0 ? shard_epoch : derive(history, shard_epoch > 1 ? shard_epoch : 1);
 }
 
@@ -92,7 +92,7 @@ const char *history__epoch_cause(const struct map *map, const char *key, size_t 
 
 void history__label(const struct map *map, struct sluice_object *object, bool replayed)
 {
-    if (map == NULL || map->level < MAP_LEVEL_IDENTITY || object->version == 0 || object->epoch >= DERIVED)
+    if (map == NULL || object->version == 0 || object->epoch >= DERIVED)
         return;
     /* A response can arrive after the map that ends its history. It gets an epoch that no key has. */
     const struct map_shard *shard = map_shard_find(map, object->shard);

@@ -60,27 +60,3 @@ void level__refuse(struct job *job, void (*go)(struct job *job), enum sluice_sta
     if (!change__await_nodes(job, go))
         job__refuse(job, status, "%s", why);
 }
-
-bool level__admits_read(struct job *job, uint32_t level, void (*go)(struct job *job), const char *why)
-{
-    const struct map *map = job->client->map;
-    bool supported = false, pending = false, older = false;
-    if (map->level >= level)
-        return true;
-    for (size_t i = 0; i < map->node_count; i++) {
-        const struct map_node *node = &map->nodes[i];
-        if (!counts(node))
-            continue;
-        if (node->level_max >= level)
-            supported = true;
-        else if (may_have_restarted(job->client, node))
-            pending = true;
-        else if (node->incarnation != 0)
-            older = true;
-    }
-    if (older)
-        job__refuse(job, SLUICE_INVALID, "%s", why);
-    else if (pending || !supported)
-        level__refuse(job, go, SLUICE_INVALID, why);
-    return supported && !pending && !older;
-}

@@ -19,8 +19,5 @@ bool sluice__level_pending(const struct sluice_client *client);
 /* Refuses a job that needs a higher level. While the level is pending, it instead calls `go` once the map has the
  * nodes' reports, or fails with UNAVAILABLE before the deadline. */
 void level__refuse(struct job *job, void (*go)(struct job *job), enum sluice_status status, const char *why);
-/* For a read that needs no new stored format, but only nodes that understand it. An initial member that has never
- * started serves nothing, so it does not count. False: the job waits or is refused, as by level__refuse. */
-bool level__admits_read(struct job *job, uint32_t level, void (*go)(struct job *job), const char *why);
 
 #endif

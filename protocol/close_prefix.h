@@ -2,8 +2,6 @@
 #ifndef PROTOCOL_CLOSE_PREFIX_H
 #define PROTOCOL_CLOSE_PREFIX_H
 
-#define CLOSE_PREFIX_MODES_LEVEL 5u /* below it, there is only CLOSE_PREFIX_PLAIN */
-
 enum close_prefix_mode {
     CLOSE_PREFIX_PLAIN,
     CLOSE_PREFIX_RECOUNT,     /* counts even if the prefix is closed, as it may be over purged keys */

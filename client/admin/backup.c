@@ -39,11 +39,11 @@ static json_t *time_json(uint64_t time)
 /* --- Definitions. Backups store this JSON, so members may be added but not changed. --- */
 
 /* A restore records these backfills as cancelled, so that a site file that names one does not start it again. */
-static bool add_backfills(json_t *version, const struct map *map, const struct map_lambda *lambda)
+static bool add_backfills(json_t *version, const struct map_lambda *lambda)
 {
     const struct map_background *range = map_background_last(&lambda->background), none = {0};
     range = range->replace.phase != REPLACE_NONE ? &none : range;
-    return map->level < MAP_LEVEL_BACKGROUND || (lambda->from_ns == 0 && range->started_ns == 0) ||
+    return (lambda->from_ns == 0 && range->started_ns == 0) ||
            json_object_set_new(version, "backfilled",
                                json_pack("{s:o, s:o, s:o, s:o, s:O*, s:o*, s:O*}", "from", time_json(lambda->from_ns),
                                          "range_from", time_json(range->from_ns), "range_to", time_json(range->to_ns),
@@ -89,7 +89,7 @@ static json_t *version_json(const struct map *map, const struct map_lambda *lamb
                   (json_int_t)lambda->share, "signature", lambda->signature, "image", lambda->image, "canary", canary);
     const struct lambda_options recorded = {.conventions = lambda_conventions_of(map, lambda)};
     if (lambda_options_write(&lambda->options, false, version) &&
-        lambda_options_write_conventions(&recorded, version) && add_backfills(version, map, lambda) &&
+        lambda_options_write_conventions(&recorded, version) && add_backfills(version, lambda) &&
         json_object_set(version, LAMBDA_DELETES, json_boolean(lambda->options.deletes)) == 0 &&
         add_replacing(version, lambda) &&
         (lambda->permissions == NULL || json_object_set(version, "permissions", lambda->permissions) == 0) &&
@@ -97,7 +97,7 @@ static json_t *version_json(const struct map *map, const struct map_lambda *lamb
         (lambda->first_name == NULL ||
          json_object_set_new(version, FIRST_NAME, json_string(lambda->first_name)) == 0) &&
         json_object_set_new(version, "registered_ns", time_json(lambda->registered_ns)) == 0 &&
-        (map->level < MAP_LEVEL_OPTIONS || json_object_set_new(version, "identity", time_json(lambda->identity)) == 0))
+        json_object_set_new(version, "identity", time_json(lambda->identity)) == 0)
         return version;
     json_decref(version);
     return NULL;
@@ -181,18 +181,16 @@ static void state_go(struct job *job)
     if (change__renew(&self->change, job, state_go))
         return;
     const struct map *map = job->client->map;
-    if (self->request.await_founding && map->level == 1 && change__await_nodes(job, state_go))
-        return;
     if (self->request.since_ns != 0 && chain_broken(map, &self->request, why, sizeof(why))) {
         snprintf(detail, sizeof(detail), "%s; make a full backup", why);
         job__fail(job, SLUICE_GONE, detail);
         return;
     }
     const struct map_restore *restore = &map->history.restore;
-    json_t *document = json_pack("{s:b, s:o, s:o, s:{s:s, s:s, s:s, s:o}}", "recorded",
-                                 map->level >= MAP_LEVEL_IDENTITY, "history", time_json(map->history.id), "changed",
-                                 time_json(map_history_changed(map)), "restore", "first", restore->first, "current",
-                                 restore->current, "last", restore->last, "until_ns", time_json(restore->until_ns));
+    json_t *document =
+        json_pack("{s:b, s:o, s:o, s:{s:s, s:s, s:s, s:o}}", "recorded", true, "history", time_json(map->history.id),
+                  "changed", time_json(map_history_changed(map)), "restore", "first", restore->first, "current",
+                  restore->current, "last", restore->last, "until_ns", time_json(restore->until_ns));
     if (json_object_set_new(document, "cause", json_string(map_history_cause_name(map->history.cause))) != 0 ||
         (self->request.lambdas && json_object_set_new(document, "lambdas", definitions_json(map)) != 0)) {
         json_decref(document);

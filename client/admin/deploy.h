@@ -14,7 +14,7 @@ void sluice__preview(struct sluice_client *client, const struct sluice_call *cal
 /* Makes a new version of a lambda, with its file and with the settings that the JSON object `patch` does not name. */
 void sluice__lambda_patch(struct sluice_client *client, const struct sluice_call *call, const char *name, json_t *patch,
                           sluice_done done, void *arg);
-/* Like sluice_upload_begin, but from MODEL_TRIAL_LEVEL on the key may be in a volatile pool. */
+/* Like sluice_upload_begin, but the key may be in a volatile pool. */
 void sluice__upload_begin_trial(struct sluice_client *client, const struct sluice_upload *upload, sluice_done done,
                                 void *arg);
 /* Tells all nodes that this upload is a candidate for its key. */

@@ -97,8 +97,7 @@ static void named(struct job *job)
     const struct map *map = job->client->map;
     const struct map_hold *hold = map_hold_find(map, self->job.name);
     /* A restore repeats the call for the shards of pools that it has created since. */
-    const bool restored = map->level >= RETAINED_LEVEL && map->history.restore.current[0] != '\0' &&
-                          self->time <= map->history.restore.until_ns;
+    const bool restored = map->history.restore.current[0] != '\0' && self->time <= map->history.restore.until_ns;
     if (hold == NULL || (hold->live && !restored)) {
         put_done(job);
         return;

@@ -27,11 +27,6 @@ struct pin_job {
     bool gone;
 };
 
-bool sluice__retains(const struct sluice_client *client)
-{
-    return client->map != NULL && client->map->level >= RETAINED_LEVEL;
-}
-
 /* --- Pools --- */
 
 /* 0: no backup reads it. */

@@ -163,11 +163,6 @@ static bool order(struct pool_job *self, enum wire_command_kind kind, const char
     return true;
 }
 
-static void set_mode(struct pool_job *self, enum close_prefix_mode mode)
-{
-    self->mode = self->job.client->map->level >= CLOSE_PREFIX_MODES_LEVEL ? mode : CLOSE_PREFIX_PLAIN;
-}
-
 static void orders_go(struct pool_job *self, void (*ordered)(struct pool_job *self))
 {
     self->ordered = ordered;
@@ -214,8 +209,7 @@ static bool would_share(const struct pool_job *self)
         json_is_string(lateness) ? strcmp(json_string_value(lateness), "0") != 0 : json_integer_value(lateness) != 0;
     if (shared != NULL)
         return json_is_true(shared);
-    return json_is_object(json_object_get(self->policy, "retention")) ||
-           (has_lateness && self->job.client->map->level >= TIMING_LEVEL);
+    return json_is_object(json_object_get(self->policy, "retention")) || has_lateness;
 }
 
 static void aborted(struct ask *ask, const struct reply *reply)
@@ -227,25 +221,20 @@ static void aborted(struct ask *ask, const struct reply *reply)
         return;
     }
     const json_t *shared = json_object_get(self->policy, SHARED_MEMBER);
-    const bool can_share = self->job.client->map->level >= SHARED_POOLS_LEVEL;
-    const bool shares = would_share(self);
-    if (can_share && shares) {
+    if (would_share(self)) {
         if (json_object_set_new(self->policy, SHARED_MEMBER, json_true()) == 0)
             put_go(&self->job);
         else
             no_memory(self);
         return;
     }
-    if (shares && change__await_nodes(&self->job, put_go))
-        return;
-    const char *advice = shares ? "finish upgrading the nodes to cluster level 6, or "
-                         : can_share && shared == NULL
-                             ? "give the pool a retention or a lateness to keep them in their shards, or "
-                             : "";
+    const char *advice =
+        shared == NULL ? "give the pool a retention or a lateness to keep them in their shards, or " : "";
     snprintf(detail, sizeof(detail),
-             "the enclosing pool holds %s%llu versions under %s, history included; %s%schoose another prefix",
+             "the enclosing pool holds %s%llu versions under %s, history included; %spurge those keys (sluice purge), "
+             "or choose another prefix",
              self->held >= WIRE_PREFIX_COUNT_MAX ? "at least " : "", (unsigned long long)self->held, self->prefix,
-             advice, self->mode != CLOSE_PREFIX_PLAIN ? "purge those keys (sluice purge), or " : "");
+             advice);
     job__fail(&self->job, SLUICE_CONFLICT, detail);
 }
 
@@ -310,10 +299,10 @@ static void begun_shows(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
     const struct map_pool *pool = pool_of(self), *around = enclosing(self);
-    set_mode(self, CLOSE_PREFIX_RECOUNT);
+    self->mode = CLOSE_PREFIX_RECOUNT;
     if (shared_of(self) != NULL) {
         add_scopes(self, around);
-    } else if (pool == NULL && would_share(self) && job->client->map->level >= SHARED_POOLS_LEVEL) {
+    } else if (pool == NULL && would_share(self)) {
         put_go(job); /* another client has found the versions first, and is about to share the pool */
     } else if (pool == NULL) {
         job__fail(job, SLUICE_CONFLICT, "the pool was deleted by another client meanwhile");
@@ -353,38 +342,10 @@ static bool saves_files(struct pool_job *self, void (*go)(struct job *job))
     return true;
 }
 
-/* True: the job has failed, or `go` is called again. */
-static bool lacks_level_for_sources(struct pool_job *self, void (*go)(struct job *job))
-{
-    const json_t *sources = json_object_get(self->policy, "sources");
-    if (sources == NULL || self->job.client->map->level >= TIMING_LEVEL)
-        return false;
-    if (!change__await_nodes(&self->job, go) && !change__renew(&self->change, &self->job, go))
-        job__fail(&self->job, SLUICE_UNPROCESSABLE, "sources need cluster level 7; finish upgrading the nodes");
-    return true;
-}
-
 static void put_go(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
-    if (json_object_get(json_object_get(self->policy, "deltas"), "lambda") != NULL &&
-        job->client->map->level < MAP_LEVEL_DELTAS) {
-        if (!change__await_nodes(job, put_go) && !change__renew(&self->change, job, put_go))
-            job__fail(job, SLUICE_UNPROCESSABLE,
-                      "lambdas as delta codecs need a higher cluster level; upgrade all nodes first");
-        return;
-    }
-    if (json_object_get(self->policy, "selector") != NULL && job->client->map->level < MAP_LEVEL_LABELS) {
-        if (!change__await_nodes(job, put_go) && !change__renew(&self->change, job, put_go))
-            job__fail(job, SLUICE_UNPROCESSABLE, "a selector needs cluster level 4; finish upgrading the nodes");
-        return;
-    }
-    if (json_object_get(self->policy, SHARED_MEMBER) != NULL && job->client->map->level < SHARED_POOLS_LEVEL) {
-        if (!change__await_nodes(job, put_go) && !change__renew(&self->change, job, put_go))
-            job__fail(job, SLUICE_UNPROCESSABLE, "a shared pool needs cluster level 6; finish upgrading the nodes");
-        return;
-    }
-    if (lacks_level_for_sources(self, put_go) || saves_files(self, put_go))
+    if (saves_files(self, put_go))
         return;
     json_t *document = json_pack("{s:s, s:b, s:s, s:O}", "change", "pool_begin", SHARED_KNOWN, true, "prefix",
                                  self->prefix, "policy", self->policy);
@@ -437,14 +398,7 @@ static void send_patch(struct job *job, json_t *health)
 static void patch_go(struct job *job)
 {
     struct pool_job *self = (struct pool_job *)job;
-    if (job->client->map->level < POOL_PATCH_LEVEL) {
-        if (!change__await_nodes(job, patch_go) && !change__renew(&self->change, job, patch_go))
-            job__fail(
-                job, SLUICE_UNPROCESSABLE,
-                "changing part of a policy needs cluster level 5; finish upgrading the nodes, or put the whole policy");
-        return;
-    }
-    if (lacks_level_for_sources(self, patch_go) || saves_files(self, patch_go))
+    if (saves_files(self, patch_go))
         return;
     if (json_object_get(self->policy, "replicas") != NULL)
         pool_health__start(&self->health, job, send_patch);
@@ -486,7 +440,7 @@ static void deleted_shows(struct job *job)
     struct pool_job *self = (struct pool_job *)job;
     const struct map *map = job->client->map;
     const struct map_pool *around = enclosing(self);
-    set_mode(self, CLOSE_PREFIX_OVER_PURGED);
+    self->mode = CLOSE_PREFIX_OVER_PURGED;
     for (size_t i = 0; around != NULL && i < map->pool_count; i++)
         if (below(self->prefix, &map->pools[i]) && map->pools[i].state == MAP_POOL_LIVE &&
             !order(self, WIRE_COMMAND_CLOSE_PREFIX, map->pools[i].prefix, around)) {

@@ -177,11 +177,6 @@ static void start(struct job *job)
     if (change__renew(&self->change, job, start))
         return;
     const struct map *map = job->client->map;
-    if (map->level < PREVIEW_LEVEL) {
-        if (!change__await_nodes(job, start))
-            job__fail(job, SLUICE_INVALID, "a preview needs cluster level 6; finish upgrading the nodes");
-        return;
-    }
     bool needs_health = false;
     for (size_t i = 0; i < json_array_size(self->entries); i++) {
         const struct entry_view entry = entry_at(self, i);

@@ -251,11 +251,6 @@ static void put_go(struct job *job)
     struct quota_job *self = (struct quota_job *)job;
     if (change__renew(&self->change, job, put_go))
         return;
-    if (job->client->map->level < QUOTA_LEVEL) {
-        if (!change__await_nodes(job, put_go))
-            job__fail(job, SLUICE_CONFLICT, "quotas need cluster level 4; finish upgrading the nodes");
-        return;
-    }
     const struct map_quota *former = named(self);
     for (size_t i = 0; former != NULL && i < QUOTA_LIMITS; i++)
         if (self->omitted[i])

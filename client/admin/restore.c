@@ -7,7 +7,6 @@
 #include "client/admin/restore_clock.h"
 #include "client/admin/retained.h"
 #include "client/large/large__.h"
-#include "client/level.h"
 #include "client/objects/objects__.h"
 #include "core/base/crc.h"
 #include "core/base/text.h"
@@ -47,7 +46,6 @@ struct restore_job {
     size_t count;
     struct part *parts;
     size_t part_count, left;
-    bool traces; /* the cluster keeps them */
     uint64_t step_ns;
     uint64_t until_ns; /* the deadline of its commands; 0: none */
 };
@@ -68,27 +66,20 @@ static void restore_deinit(struct job *job)
 }
 
 /* Writes the version's stored type, and returns its size. */
-static size_t type_of(const struct restore_job *self, const struct sluice_version *version,
-                      char out[WIRE_STORED_TYPE_BYTES_MAX])
+static size_t type_of(const struct sluice_version *version, char out[WIRE_STORED_TYPE_BYTES_MAX])
 {
     const struct stored_type type = {.type = version->content_type,
                                      .type_size = version->content_type_size,
                                      .labels = version->labels,
                                      .labels_size = version->labels_size,
-                                     .trace = self->traces ? version->trace : NULL};
-    return result_origin_restore(type, self->job.client->map->level >= RESULT_ORIGIN_LEVEL, out);
+                                     .trace = version->trace};
+    return result_origin_restore(type, out);
 }
 
-static bool has_own_labels(const struct restore_job *self, const struct sluice_version *version)
+static size_t operation_bytes(const struct sluice_version *version)
 {
     char type[WIRE_STORED_TYPE_BYTES_MAX];
-    return version->labels_size > 0 && stored_type_read(type, type_of(self, version, type)).labels != NULL;
-}
-
-static size_t operation_bytes(const struct part *part, const struct sluice_version *version)
-{
-    char type[WIRE_STORED_TYPE_BYTES_MAX];
-    return wire_operation_bytes(version->key_size, type_of(part->restore, version, type),
+    return wire_operation_bytes(version->key_size, type_of(version, type),
                                 sizeof(struct wire_restored) + version->data_size);
 }
 
@@ -107,33 +98,29 @@ static bool named_before(const struct part *part, const struct sluice_version *v
 static uint8_t *put(const struct part *part, uint8_t *at, const struct sluice_version *version, uint64_t tag)
 {
     char type[WIRE_STORED_TYPE_BYTES_MAX];
-    const size_t type_size = type_of(part->restore, version, type);
+    const size_t type_size = type_of(version, type);
     struct wire_operation operation = {
         .kind = WIRE_PUT,
         .flags = WIRE_OBJECT_TIME,
         .key_size = (uint16_t)version->key_size,
         .content_type_size = (uint16_t)type_size,
         .value_size = (uint32_t)(sizeof(struct wire_restored) + version->data_size),
-        .size = (uint32_t)operation_bytes(part, version),
+        .size = (uint32_t)operation_bytes(version),
         .if_version = version->version,
         .object_time = version->object_time_ns,
     };
-    const bool retains = sluice__retains(part->restore->job.client);
-    const uint64_t cut = version->ordered && !retains ? 0 : version->cut_ns;
+    const uint64_t cut = version->cut_ns;
     struct wire_restored head = {.time = version->time_ns,
                                  .cut = cut,
                                  .flags = (version->deleted ? WIRE_RESTORED_TOMBSTONE : 0) |
                                           (version->late ? WIRE_RESTORED_LATE : 0) |
-                                          (retains && version->late && version->delayed ? WIRE_RESTORED_DELAYED : 0) |
-                                          (retains && !version->ordered && cut != 0 ? WIRE_RESTORED_FOLLOWS : 0) |
+                                          (version->late && version->delayed ? WIRE_RESTORED_DELAYED : 0) |
+                                          (!version->ordered && cut != 0 ? WIRE_RESTORED_FOLLOWS : 0) |
                                           (version->ordered && cut != 0 ? WIRE_RESTORED_ORDERED : 0)};
-    if (part->restore->job.client->map->level >= WAITING_LEVEL)
-        restored_set_tag(&head, tag);
-    if (part->restore->job.client->map->level >= RESTORED_ORDER_LEVEL) {
-        restored_set_order(&operation, &head, tag);
-        if (cut != 0 && restored_is_stand_in(version->deleted, version->content_type, version->content_type_size))
-            head.flags |= WIRE_RESTORED_FOLLOWS;
-    }
+    restored_set_tag(&head, tag);
+    restored_set_order(&operation, &head, tag);
+    if (cut != 0 && restored_is_stand_in(version->deleted, version->content_type, version->content_type_size))
+        head.flags |= WIRE_RESTORED_FOLLOWS;
     uint8_t *value = at + wire_operation_value_offset(version->key_size, type_size);
     memcpy(at, &operation, sizeof(operation));
     memcpy(at + sizeof(operation), version->key, version->key_size);
@@ -188,10 +175,10 @@ static bool build(struct part *part)
     /* The comparison of each key with all before it is what the bound on their number is for. */
     while (end < part->count && end - part->next < part->most &&
            (end == part->next ||
-            (size + operation_bytes(part, &versions[part->items[end]]) <= COMMAND_BYTES &&
+            (size + operation_bytes(&versions[part->items[end]]) <= COMMAND_BYTES &&
              !is_purge(&versions[part->items[part->next]]) && !is_purge(&versions[part->items[end]]))) &&
            !named_before(part, versions, part->next, end))
-        size += operation_bytes(part, &versions[part->items[end++]]);
+        size += operation_bytes(&versions[part->items[end++]]);
     uint8_t *at = begin_command(part, end - part->next, size);
     if (at == NULL)
         return false;
@@ -233,7 +220,7 @@ static void send_stand_ins(struct part *part)
 {
     size_t size = sizeof(struct wire_command);
     for (size_t i = 0; i < part->stand_in_count; i++)
-        size += operation_bytes(part, &part->stand_ins[i]);
+        size += operation_bytes(&part->stand_ins[i]);
     uint8_t *at = begin_command(part, part->stand_in_count, size);
     if (at == NULL) {
         job__refuse(&part->restore->job, SLUICE_MEMORY, "no memory for the versions");
@@ -405,13 +392,6 @@ static void go(struct job *job)
     struct restore_job *self = (struct restore_job *)job;
     if (restore_clock__waits(&self->clock, job, go))
         return;
-    for (size_t i = 0; i < self->count && !client__labels(job->client); i++) {
-        if (has_own_labels(self, &self->versions[i])) {
-            level__refuse(job, go, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
-            return;
-        }
-    }
-    self->traces = client__traces(job->client);
     self->parts = calloc(job->client->map->shard_count + 1, sizeof(*self->parts));
     bool good = self->parts != NULL;
     for (size_t i = 0; good && i < self->count; i++) {

@@ -77,8 +77,7 @@ static void go(struct job *job)
         return;
     const struct map *map = job->client->map;
     const struct map_pool *host = map_pool_of(map, self->folder, strlen(self->folder));
-    if (map->level < RESTORED_LOSSES_LEVEL || host == NULL || host->kind == MAP_POOL_TRIGGER ||
-        host->shard_count == 0) {
+    if (host == NULL || host->kind == MAP_POOL_TRIGGER || host->shard_count == 0) {
         succeed(job);
         return;
     }

@@ -1,4 +1,4 @@
-/* What the gateway's backups and mirrors need from RETAINED_LEVEL on. The rules of api/sluice.h hold here too. */
+/* What the gateway's backups and mirrors need. The rules of api/sluice.h hold here too. */
 #ifndef CLIENT_RETAINED_H
 #define CLIENT_RETAINED_H
 
@@ -37,7 +37,7 @@ void sluice__site_list(struct sluice_client *client, const struct sluice_list *r
 void sluice__restore_tagged(struct sluice_client *client, const struct sluice_call *call,
                             const struct sluice_version *versions, const uint64_t *tags, size_t count, sluice_done done,
                             void *arg);
-/* Gives the shards the body of a backup's VANISHED_NOTE. Below RESTORED_LOSSES_LEVEL, it does nothing. */
+/* Gives the shards the body of a backup's VANISHED_NOTE. */
 void sluice__restore_vanished(struct sluice_client *client, const struct sluice_call *call, const char *note,
                               size_t size, sluice_done done, void *arg);
 
@@ -48,8 +48,6 @@ static inline bool sluice__value_lost(const struct sluice_answer *answer)
     return answer->status == SLUICE_CORRUPT && strcmp(answer->detail, sluice_status_text(SLUICE_CORRUPT)) != 0;
 }
 
-/* Has the cluster reached that level? */
-bool sluice__retains(const struct sluice_client *client);
 /* As sluice_pool_after, in the order of a backup: volatile pools come first, since they cannot wait long. */
 uint32_t sluice__backup_pool_after(const struct sluice_client *client, uint32_t pool);
 /* The prefix of that pool, borrowed until the client is next processed. Empty if the pool is gone. */

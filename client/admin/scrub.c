@@ -4,8 +4,6 @@
 #include "api/sluice_scrub.h"
 #include "client/control__.h"
 
-#define SCRUB_LEVEL 5u
-
 struct scrub_job {
     struct job job;
     struct gather gather;
@@ -26,7 +24,7 @@ static void gathered(struct gather *gather)
         json_t *report = gather->nodes[i].json;
         if (member == NULL || member->compute)
             continue;
-        const char *state = report != NULL ? "up" : member->level_max < SCRUB_LEVEL ? "unsupported" : "unreachable";
+        const char *state = report != NULL ? "up" : "unreachable";
         json_t *node = json_pack("{s:i, s:s}", "id", (int)member->id, "state", state);
         json_object_update(node, report);
         json_array_append_new(nodes, node);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "client/bulk/bulk__.h"
-#include "client/level.h"
 #include "protocol/large.h"
 
 static void deinit(struct task *task)
@@ -116,21 +115,9 @@ static void begin(void *arg, const struct sluice_answer *answer)
     bulk__call_ended(self);
 }
 
-static void check_level(struct job *job)
+void bulk__mapped(struct job *job)
 {
-    if (job->client->map->level < BULK_LEVEL)
-        level__refuse(job, check_level, SLUICE_INVALID, "bulk writes need cluster level 5; upgrade all nodes first");
-    else
-        job__answer(job, &(struct sluice_answer){.status = SLUICE_OK, .detail = ""});
-}
-
-void bulk__check_corrections(struct job *job)
-{
-    if (job->client->map->level < BACKDATED_LEVEL)
-        level__refuse(job, bulk__check_corrections, SLUICE_INVALID,
-                      "corrections need cluster level 6; upgrade all nodes first");
-    else
-        check_level(job);
+    job__answer(job, &(struct sluice_answer){.status = SLUICE_OK, .detail = ""});
 }
 
 static bool allocate(struct bulk *self)
@@ -183,6 +170,6 @@ void sluice__import_each(struct sluice_client *client, const struct sluice_put_m
     } else {
         struct job *job = job__create(client, sizeof(*job), &request->call, begin, self, NULL);
         if (job != NULL)
-            job__later(job, self->replaces ? bulk__check_corrections : check_level);
+            job__later(job, bulk__mapped);
     }
 }

@@ -157,8 +157,8 @@ bool bulk__fail(struct bulk *self, const struct bulk_record *record, enum sluice
 /* One of `calls` has ended. After the last one, the next round begins or the bulk write is answered and freed. */
 void bulk__call_ended(struct bulk *self);
 
-/* For job__later: fails below the cluster level of corrections. */
-void bulk__check_corrections(struct job *job);
+/* For job__later: succeeds, so the job only waits for the map. */
+void bulk__mapped(struct job *job);
 
 /* refusals.c. Without self->refusals, these three fail the bulk write, and return false. Otherwise they leave out
  * pending records, none of which may be in flight: one, all of a key, or its backdated records and corrections. */
@@ -217,7 +217,7 @@ bool bulk__plan(struct bulk_key *key);
 bool bulk__restate(struct bulk_key *key);
 bool bulk__count_displaced(struct bulk_key *key);
 /* Returns why this value cannot be restated, or NULL. */
-const char *bulk__restated_labels(const struct sluice_object *current, uint32_t level, struct stored_labels *out);
+const char *bulk__restated_labels(const struct sluice_object *current, struct stored_labels *out);
 struct bulk_condition bulk__restatement(const struct sluice_object *current);
 /* Stores a version again with other labels. False: the client is overloaded, and `done` will not be called. */
 bool bulk__put_copy(const struct task *task, const struct sluice_object *source, const struct stored_labels *labels,

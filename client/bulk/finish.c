@@ -3,12 +3,11 @@
 
 #include "client/bulk/bulk__.h"
 
-const char *bulk__restated_labels(const struct sluice_object *current, uint32_t level, struct stored_labels *out)
+const char *bulk__restated_labels(const struct sluice_object *current, struct stored_labels *out)
 {
     if (current->large != NULL)
         return "the record is older than the key's current value, which has over 64 MiB";
-    return labels_mark(current->labels, current->labels_size, RESTATED_LABEL, current->object_time_ns, out) &&
-                   labels_suit_level(out->text, out->size, level)
+    return labels_mark(current->labels, current->labels_size, RESTATED_LABEL, current->object_time_ns, out)
                ? NULL
                : BULK_LABELS_TEXT;
 }
@@ -74,7 +73,7 @@ static void on_current(void *arg, const struct sluice_answer *answer)
         on_restated(key, answer);
         return;
     }
-    const char *why = bulk__restated_labels(current, self->task.client->map->level, &labels);
+    const char *why = bulk__restated_labels(current, &labels);
     if (why != NULL) {
         on_restated(key, &(struct sluice_answer){.status = SLUICE_UNPROCESSABLE, .detail = why});
         return;

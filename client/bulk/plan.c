@@ -66,7 +66,7 @@ static const struct bulk_record *find_unmarkable(const struct bulk_key *key)
     return restated != NULL && !bulk__can_restate(restated) ? restated : NULL;
 }
 
-/* Without marks, the key's records can only be ordinary puts, as at cluster level 5. */
+/* Without marks, the key's records can only be ordinary puts. */
 static void handle_unmarkable(struct bulk_key *key, const struct bulk_record *cause, const char *why)
 {
     char detail[CLIENT_DETAIL_BYTES];
@@ -142,8 +142,10 @@ static void on_current(void *arg, const struct sluice_answer *answer)
         return;
     const struct bulk_record *first = mark_backdated(key, current, key->bulk->task.client->seen_time);
     key->bulk->largest_current = MAX(key->bulk->largest_current, current != NULL ? current->size : 0);
-    const char *why =
-        first != NULL && current != NULL ? bulk__restated_labels(current, BACKDATED_LEVEL, &labels) : NULL;
+    const char *why = first != NULL && current != NULL ? bulk__restated_labels(current, &labels) : NULL;
+    /* An import's marks count toward the limits of labels. */
+    if (why == NULL && first != NULL && current != NULL && !labels_fit_with_marks(labels.text, labels.size))
+        why = BULK_LABELS_TEXT;
     const bool replaces_current =
         key->count_limit > 1 && current != NULL && bulk__will_replace(key, current->object_time_ns);
     const struct bulk_record *unmarkable = why != NULL ? first : find_unmarkable(key);

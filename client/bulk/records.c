@@ -231,8 +231,7 @@ void bulk__group(struct bulk *self)
     for (size_t i = 0; i < count; i++) {
         struct bulk_record *record = &self->records[i];
         record->time = record->put->has_object_time ? record->put->object_time_ns : 0;
-        record->guarded =
-            record->time != 0 && self->task.client->map->level >= BACKDATED_LEVEL && !is_video_frame(record->put);
+        record->guarded = record->time != 0 && !is_video_frame(record->put);
         record->run = i == 0 ? 0 : record[-1].run + (record[-1].time != record->time);
         if (record->guarded && !bulk__can_restate(record)) /* a refusal must precede the first write */
             self->must_compare = self->must_plan = true;

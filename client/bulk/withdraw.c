@@ -14,11 +14,9 @@
 #include "client/bulk/bulk__.h"
 #include "client/lambda/replacing.h"
 
-#define ATTEMPTS_MAX   32U /* each may leave a spare */
-#define LARGE_ATTEMPTS 8U  /* one with a large spare counts as so many */
-#define UNCOPYABLE_TEXT                                                                                                \
-    "the key's current and remaining values must have at most 64 MiB, and below cluster level 7 at most 30 labels "    \
-    "with 900 bytes"
+#define ATTEMPTS_MAX    32U /* each may leave a spare */
+#define LARGE_ATTEMPTS  8U  /* one with a large spare counts as so many */
+#define UNCOPYABLE_TEXT "the key's current and remaining values must have at most 64 MiB"
 
 struct withdrawal {
     struct task task;
@@ -95,19 +93,12 @@ static void read_last(struct withdrawal *self, const char *cursor, sluice_done d
     sluice_history(self->task.client, &history, done, self);
 }
 
-/* May this copy of the version be stored? */
-static bool is_storable(const struct withdrawal *self, const struct sluice_object *source,
-                        const struct stored_labels *labels)
-{
-    return source->large == NULL && labels_suit_level(labels->text, labels->size, self->task.client->map->level);
-}
-
 static void put_copy(struct withdrawal *self, const struct sluice_object *source, const char *mark,
                      struct bulk_condition condition, sluice_done done)
 {
     struct stored_labels labels;
     const uint64_t value = strcmp(mark, RESTATED_LABEL) == 0 ? source->object_time_ns : 0;
-    if (!labels_mark(source->labels, source->labels_size, mark, value, &labels) || !is_storable(self, source, &labels))
+    if (!labels_mark(source->labels, source->labels_size, mark, value, &labels) || source->large != NULL)
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
     else if (!bulk__put_copy(&self->task, source, &labels, condition, done, self))
         fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
@@ -256,7 +247,7 @@ static void put_spare(struct withdrawal *self, const struct sluice_object *readi
     self->attempts += large ? LARGE_ATTEMPTS - 1 : 0;
     struct stored_labels labels;
     if (!labels_mark(reading->labels, reading->labels_size, REINSTATED_LABEL, 0, &labels) ||
-        !labels_add_name(&labels, BACKDATED_LABEL) || !is_storable(self, reading, &labels))
+        !labels_add_name(&labels, BACKDATED_LABEL) || reading->large != NULL)
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
     else if (!bulk__put_copy(&self->task, reading, &labels, condition, waits ? on_spare : job__nothing, self))
         fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
@@ -310,8 +301,7 @@ static void store(void *arg, const struct sluice_answer *answer)
     self->until = 0;
     self->hits_current =
         answer->status == SLUICE_OK && withdrawn_range_has(self->range, answer->objects->object_time_ns);
-    if (answer->status == SLUICE_OK &&
-        bulk__restated_labels(answer->objects, self->task.client->map->level, &labels) != NULL)
+    if (answer->status == SLUICE_OK && bulk__restated_labels(answer->objects, &labels) != NULL)
         fail(self, SLUICE_UNPROCESSABLE, UNCOPYABLE_TEXT);
     else if (self->hits_current)
         read_latest(self);
@@ -380,7 +370,7 @@ void sluice__withdraw_until(struct sluice_client *client, const struct sluice_wi
         self->key_size = request->key_size;
         struct job *job = job__create(client, sizeof(*job), &request->call, count_page, self, NULL);
         if (job != NULL)
-            job__later(job, bulk__check_corrections);
+            job__later(job, bulk__mapped);
     }
 }
 

@@ -6,7 +6,6 @@
 
 #include "api/sluice_invoke.h"
 #include "client/call/call__.h"
-#include "client/level.h"
 #include "client/objects/write__.h"
 #include "core/base/crc.h"
 #include "core/base/panic.h"
@@ -211,10 +210,6 @@ static void mapped(struct job *write)
 {
     struct call *self = write->arg;
     struct sluice_client *client = write->client;
-    if (client->map->level < CALL_LEVEL) {
-        level__refuse(write, mapped, SLUICE_INVALID, "a call needs cluster level 6; finish upgrading the nodes");
-        return;
-    }
     if (!admit(self, write))
         return;
     self->lambdas = call_poll__lambdas(client->map);

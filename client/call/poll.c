@@ -102,7 +102,7 @@ static bool is_droppable(const struct call *call)
     bool drops = false;
     for (size_t i = 0; i < map->lambda_count; i++)
         drops |= map->lambdas[i].options.late_calls == LAMBDA_LATE_CALLS_DROP;
-    return drops && call->revision == 0 && map->level >= CALL_GONE_LEVEL;
+    return drops && call->revision == 0;
 }
 
 void call_poll__timed_out(struct call *call)

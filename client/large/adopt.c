@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "client/large/large__.h"
-#include "client/level.h"
 
 struct adoption {
     struct large__task task;
@@ -63,10 +62,6 @@ static void adopt_next(struct large__task *task)
     const struct sluice_version *version = &self->versions[self->at];
     if (task->base.client->map == NULL) {
         task__refuse(&task->base, SLUICE_UNAVAILABLE, "no core node has been reached yet; try again");
-        return;
-    }
-    if (task->base.client->map->level < LARGE_LEVEL && sluice__level_pending(task->base.client)) {
-        task__refuse(&task->base, SLUICE_UNAVAILABLE, LEVEL_PENDING_ERROR);
         return;
     }
     large_restored_id(descriptor_of(version), task->upload.id);

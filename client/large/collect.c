@@ -235,7 +235,7 @@ static void on_pins(void *arg, const struct sluice_answer *answer)
 static void add_pins(struct large_collector *self)
 {
     const struct large__upload *upload = current(self);
-    if (sluice__retains(self->client) && !atomic_load(&self->puts_blocked))
+    if (!atomic_load(&self->puts_blocked))
         sluice__pins_of(self->client, &admin, upload->value.key, upload->value.record.key_size, on_pins, self);
     else
         next_hold(self);

@@ -123,15 +123,12 @@ static void read_source(struct large__task *task)
                              .key_size = self->key_size,
                              .version = self->from.version};
     get.call.admin = task->base.call.admin;
-    if (task->base.client->map->level < LARGE_LEVEL)
-        large__fail(task, SLUICE_INVALID, "a copy needs cluster level 4; finish upgrading the nodes");
-    else
-        sluice_get(task->base.client, &get, on_source, task);
+    sluice_get(task->base.client, &get, on_source, task);
 }
 
 static void begin(struct large__task *task)
 {
-    if (task->base.client->map == NULL || task->base.client->map->level < LARGE_LEVEL)
+    if (task->base.client->map == NULL)
         large__renew_map(task, read_source);
     else
         read_source(task);

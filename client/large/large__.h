@@ -64,7 +64,7 @@ void large__store(struct sluice_client *client, struct sluice_call call, const s
 const char *large__place(const struct sluice_client *client, const char *key, size_t key_size, char *id);
 /* May a version of the key use the chunks of this upload? It may have begun under an earlier replica count. */
 bool large__may_keep(const struct sluice_client *client, const char *key, size_t key_size, const char *id);
-/* The key's pool, or the cluster's level, may be newer than the client's map. */
+/* The key's pool may be newer than the client's map. */
 void large__renew_map(struct large__task *task, void (*renewed)(struct large__task *task));
 
 /* --- commit.c --- */

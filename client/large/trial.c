@@ -68,10 +68,8 @@ void sluice__upload_try(struct sluice_client *client, const struct sluice_upload
     struct trying *self = task__create(client, sizeof(*self), &upload->call, done, arg);
     if (self == NULL || !large__task_name(&self->task, upload->key, upload->key_size, upload->id))
         return;
-    if (client->map == NULL || client->map->level < MODEL_TRIAL_LEVEL) {
-        task__refuse(&self->task.base, client->map == NULL ? SLUICE_UNAVAILABLE : SLUICE_CONFLICT,
-                     client->map == NULL ? "no node has been reached yet; try again"
-                                         : "trying an upload needs cluster level 7; finish upgrading the nodes");
+    if (client->map == NULL) {
+        task__refuse(&self->task.base, SLUICE_UNAVAILABLE, "no node has been reached yet; try again");
         return;
     }
     struct model_trial *trial = &self->trial;

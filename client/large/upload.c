@@ -5,11 +5,10 @@
 #include "api/sluice_backup.h"
 #include "client/admin/deploy.h"
 #include "client/large/large__.h"
-#include "client/level.h"
 #include "core/base/crc.h"
 #include "core/base/panic.h"
 
-#define FOUNDING_MS 3000u
+#define RENEWAL_MS 3000u
 
 struct step {
     struct large__task task;
@@ -80,8 +79,6 @@ static void find_place(const struct map *map, const struct map_pool *own, char *
 const char *large__place(const struct sluice_client *client, const char *key, size_t key_size, char *id)
 {
     const struct map_pool *pool = map_pool_of(client->map, key, key_size);
-    if (client->map->level < LARGE_LEVEL)
-        return "values over 64 MiB and uploads need cluster level 4; finish upgrading the nodes";
     if (pool == NULL || pool->kind != MAP_POOL_PERSISTENT)
         return "values over 64 MiB and uploads need a persistent pool, and this key is in a volatile or trigger pool";
     if (wire_key_internal(key, key_size))
@@ -120,8 +117,7 @@ static void choose_pool(struct large__task *task)
     const struct map *map = task->base.client->map;
     const struct map_pool *own = map_pool_of(map, key, key_size);
     const char *why = large__place(task->base.client, key, key_size, task->upload.id);
-    if (task->is_trial && map->level >= MODEL_TRIAL_LEVEL && own != NULL && own->kind == MAP_POOL_VOLATILE &&
-        !wire_key_internal(key, key_size)) {
+    if (task->is_trial && own != NULL && own->kind == MAP_POOL_VOLATILE && !wire_key_internal(key, key_size)) {
         find_place(map, own, task->upload.id);
     } else if (why != NULL) {
         large__fail(task, SLUICE_TOO_LARGE, "%s", why);
@@ -148,17 +144,17 @@ static void on_map(void *arg, const struct sluice_answer *answer)
     const struct sluice_client *client = task->base.client;
     if (client->map == NULL || client->closing)
         large__retry(task, answer);
-    else if (client->map->level < LARGE_LEVEL && sluice__level_pending(client))
-        large__fail(task, SLUICE_UNAVAILABLE, LEVEL_PENDING_ERROR);
+    else if (barrier_holds(client->map))
+        large__fail(task, SLUICE_UNAVAILABLE, "%s", client->barrier);
     else
         task->loaded(task);
 }
 
 void large__renew_map(struct large__task *task, void (*renewed)(struct large__task *task))
 {
-    struct sluice_backup_state request = {.call = task__call(&task->base), .await_founding = true};
-    if (request.call.timeout_ms > FOUNDING_MS)
-        request.call.timeout_ms = FOUNDING_MS;
+    struct sluice_backup_state request = {.call = task__call(&task->base)};
+    if (request.call.timeout_ms > RENEWAL_MS)
+        request.call.timeout_ms = RENEWAL_MS;
     task->loaded = renewed;
     sluice_backup_state(task->base.client, &request, on_map, task);
 }

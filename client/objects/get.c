@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "client/large/large__.h"
-#include "client/level.h"
 #include "client/objects/objects__.h"
 #include "client/objects/reads.h"
 #include "protocol/backdated.h"
@@ -381,21 +380,6 @@ static const char *history_query(struct history_job *self, const struct sluice_h
     return NULL;
 }
 
-static void history_filtered(struct job *job)
-{
-    if (client__labels(job->client))
-        ask__start(&((struct history_job *)job)->ask);
-    else
-        level__refuse(job, history_filtered, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
-}
-
-static void history_known(struct job *job)
-{
-    if (level__admits_read(job, BACKDATED_LEVEL, history_known,
-                           "the parameter known needs cluster level 6; finish upgrading the nodes"))
-        ask__start(&((struct history_job *)job)->ask);
-}
-
 static void history_start(struct sluice_client *client, const struct sluice_history *request,
                           const struct read_cut *cut, uint64_t known, sluice_done done, void *arg)
 {
@@ -445,12 +429,7 @@ static void history_start(struct sluice_client *client, const struct sluice_hist
     self->ask.body = self->query;
     self->ask.body_size = size;
     self->search_until_ns = self->job.deadline_ns - job__left_ns(&self->job) / 2;
-    if (known != 0)
-        job__when_mapped(&self->job, NULL, history_known);
-    else if (request->label_filter_size > 0)
-        job__when_mapped(&self->job, NULL, history_filtered);
-    else
-        ask__start(&self->ask);
+    ask__start(&self->ask);
 }
 
 void sluice_history(struct sluice_client *client, const struct sluice_history *request, sluice_done done, void *arg)

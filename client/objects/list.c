@@ -4,7 +4,6 @@
 
 #include "api/sluice_backup.h"
 #include "client/admin/retained.h"
-#include "client/level.h"
 #include "client/objects/gaps__.h"
 #include "client/objects/objects__.h"
 #include "client/objects/reads.h"
@@ -340,7 +339,7 @@ static void read_on(struct list_job *self)
     self->scan.failed = scan_failed;
     self->scan.lost = on_lost;
     self->scan.shared_lost = on_shared_lost;
-    if (self->with_gaps && !self->present && self->job.client->map->level >= SHARED_POOLS_LEVEL)
+    if (self->with_gaps && !self->present)
         self->scan.shared_mode = self->untimed ? SHARED_LIST_PRESENT : SHARED_LIST_SKIP;
     if (!scan__start(&self->scan, &self->job, self->shards, self->shard_count, &prefix, &after, self->at))
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
@@ -371,10 +370,6 @@ static void go(struct job *job)
     uint64_t made = self->by_object_time ? self->known : self->at;
     if (self->resumes && !history__continues(job->client->map, self->history, made, scope, detail)) {
         job__refuse(job, SLUICE_GONE, "%s", detail);
-        return;
-    }
-    if (self->filter != NULL && !client__labels(job->client)) {
-        level__refuse(job, go, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
         return;
     }
     self->history = history__stamp(job->client->map);

@@ -52,7 +52,7 @@ void write__ask(struct ask *ask, const struct wire_command *command, uint32_t sh
 /* WIRE_QUERY_SKIP_PURGED or 0. */
 static inline uint16_t job__purged_flag(const struct job *self)
 {
-    return self->skips_purged && self->client->map->level >= MAP_LEVEL_EXPIRY ? WIRE_QUERY_SKIP_PURGED : 0;
+    return self->skips_purged ? WIRE_QUERY_SKIP_PURGED : 0;
 }
 
 /* --- The time of a cut (cut.c) --------------------------------------------------------------------------------------

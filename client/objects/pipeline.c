@@ -62,8 +62,7 @@ static bool can_chain(const struct map *map, const struct sluice_write *write)
     const struct sluice_operation *put = write->operations;
     const struct map_pool *pool = map == NULL ? NULL : map_pool_of(map, put->key, put->key_size);
     /* A large command travels apart from small ones, which would overtake it. */
-    return pool != NULL && map->level >= PIPELINE_LEVEL && pool->kind != MAP_POOL_TRIGGER &&
-           write->into != SLUICE_INTO_TRIGGER &&
+    return pool != NULL && pool->kind != MAP_POOL_TRIGGER && write->into != SLUICE_INTO_TRIGGER &&
            put->key_size + put->data_size + 2 * (size_t)WIRE_STORED_TYPE_BYTES_MAX < FABRIC_BULK_BYTES_MIN;
 }
 

@@ -204,11 +204,6 @@ static void go(struct job *job)
 {
     struct progress_job *self = (struct progress_job *)job;
     const char *start = self->kind == PROGRESS_REPORT ? "" : job->name;
-    if (job->client->map->level < TIMING_LEVEL && self->kind != PROGRESS_DESCRIBE) {
-        if (!change__await_nodes(job, go))
-            job__fail(job, SLUICE_INVALID, "progress needs cluster level 7; finish upgrading the nodes");
-        return;
-    }
     if (self->request.until > client__cluster_time(job->client) + PROGRESS_AHEAD_MAX_NS) {
         job__fail(job, SLUICE_INVALID,
                   "the time is more than a minute ahead of the store's; check its unit and the source's clock");

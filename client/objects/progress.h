@@ -7,8 +7,8 @@
 #define PROGRESS_AHEAD_MAX_NS (60 * UINT64_C(1000000000)) /* of a report; up to this, it counts as the present */
 
 /* The source has sent everything up to this event time. Answers {"pools": [PREFIX, ...]}, the pools that list it and
- * that the grants may write, once the leaders of all their shards know. INVALID: the time is too far ahead, the
- * source is a lambda and the call lacks `admin`, or the cluster level is too low. NOT_FOUND or FORBIDDEN:
+ * that the grants may write, once the leaders of all their shards know. INVALID: the time is too far ahead, or the
+ * source is a lambda and the call lacks `admin`. NOT_FOUND or FORBIDDEN:
  * there is no such pool, and the source is no lambda. */
 void sluice__report_progress(struct sluice_client *client, const struct sluice_call *call, const char *source,
                              uint64_t until_ns, sluice_done done, void *arg);

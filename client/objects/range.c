@@ -7,7 +7,6 @@
 #include "api/sluice_backup.h"
 #include "client/admin/mirror.h"
 #include "client/admin/retained.h"
-#include "client/level.h"
 #include "client/objects/gaps__.h"
 #include "client/objects/objects__.h"
 #include "client/objects/range.h"
@@ -389,9 +388,9 @@ static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bo
     run->query->limit = MIN(self->limit / (uint32_t)self->shard_count + SHARE_EXTRA, self->limit + 1);
     run->query->object_version = self->with_held ? self->to : 0;
     run->query->epoch = self->tags_from;
-    if (self->with_gaps || (self->strict && sluice__retains(self->job.client)))
+    if (self->with_gaps || self->strict)
         run->query->flags |= WIRE_QUERY_RETAINED;
-    if (self->names_shared && self->job.client->map->level >= SHARED_POOLS_LEVEL)
+    if (self->names_shared)
         run->query->length = SHARED_RANGE_NAMES;
     if (self->with_gaps && restored && !range_filter_is_exact(&self->where))
         include_unordered(self, run->query, shard);
@@ -463,15 +462,6 @@ static void go(struct job *job)
     struct range_job *self = (struct range_job *)job;
     char detail[HISTORY_DETAIL_BYTES];
     const struct history_scope scope = {.text = self->pool == 0 ? self->prefix : NULL, .size = self->prefix_size};
-    if (self->filter != NULL && !client__labels(job->client)) {
-        level__refuse(job, go, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
-        return;
-    }
-    if (range_filter_is_exact(&self->where) &&
-        !level__admits_read(job, RANGE_FILTER_EXACT_LEVEL, go,
-                            "exact needs cluster level 6; finish the upgrade of all nodes"))
-        return;
-    self->with_gaps = self->with_gaps && sluice__retains(job->client);
     if (self->checked && !history__continues(job->client->map, self->history, self->to, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
     else if (!choose_shards(self))
@@ -592,7 +582,7 @@ void sluice__stored_range(struct sluice_client *client, const struct sluice_rang
     struct range_job *self = job__create(client, sizeof(*self), &request->call, done, arg, range_deinit);
     if (self == NULL)
         return;
-    self->with_held = self->hides_delayed = sluice__retains(client);
+    self->with_held = self->hides_delayed = true;
     range_begin(self, request, &(struct read_cut){0});
 }
 

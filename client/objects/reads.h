@@ -12,8 +12,7 @@ struct read_cut {
     bool needs_tags; /* of a range; see CUT_NEEDS_TAGS */
 };
 
-/* A cut with `time` before `until` needs cluster level 4, and so does a history by the object clock. A range has a
- * time_to_ns, which is at most `until`. */
+/* A range has a time_to_ns, which is at most `until`. */
 void sluice__history_in(struct sluice_client *client, const struct sluice_history *request, const struct read_cut *cut,
                         sluice_done done, void *arg);
 void sluice__range_in(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,

@@ -179,8 +179,6 @@ static void on_map(void *arg, const struct sluice_answer *answer)
     struct reserving *self = arg;
     if (answer->status != SLUICE_OK) {
         pass_on(self, answer);
-    } else if (self->task.client->map->level < RESERVATION_LEVEL) {
-        refuse(self, SLUICE_INVALID, "reservations need cluster level 4; finish upgrading the nodes");
     } else if (pool_is_live(self)) {
         read_slot(self);
     } else if (self->seconds == 0) {
@@ -246,10 +244,8 @@ static void start(struct sluice_client *client, const struct sluice_reservation 
                    (self->own.key[0] | (unsigned)self->own.key[1] << 8) % RESERVATION_SLOTS);
     if (pool_is_live(self))
         read_slot(self);
-    else /* the pool, or the cluster's level, may be newer than this client's map */
-        sluice_backup_state(client,
-                            &(struct sluice_backup_state){.call = task__call(&self->task), .await_founding = true},
-                            on_map, self);
+    else /* the pool may be newer than this client's map */
+        sluice_backup_state(client, &(struct sluice_backup_state){.call = task__call(&self->task)}, on_map, self);
 }
 
 void sluice_reserve(struct sluice_client *client, const struct sluice_reservation *request, sluice_done done, void *arg)

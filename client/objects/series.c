@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/level.h"
 #include "client/objects/objects__.h"
 #include "client/objects/steps.h"
 #include "core/base/crc.h"
@@ -176,8 +175,7 @@ static void scan_from_start(struct series_job *self)
 static void begin_key(struct series_job *self, const char *key)
 {
     set_key(&self->progress, key);
-    const bool counts = self->options.counts_late && self->job.client->map->level >= SERIES_LATE_LEVEL;
-    self->progress.scanning = counts ? COUNTING_LATE : 1;
+    self->progress.scanning = self->options.counts_late ? COUNTING_LATE : 1;
     self->late = 0;
     self->progress.incomplete = 0;
     self->restarts_left = RESTARTS_MAX;
@@ -402,23 +400,6 @@ static void choose_cut(struct series_job *self)
         no_memory(self);
 }
 
-/* False: the job waits for the cluster level, or is refused. */
-static bool is_supported(struct series_job *self)
-{
-    struct job *job = &self->job;
-    return level__admits_read(job, SERIES_LEVEL, go,
-                              "aggregates and columns need cluster level 5; finish upgrading the nodes") &&
-           (self->tail_size == 0 ||
-            level__admits_read(job, SERIES_TAIL_LEVEL, go,
-                               "calendar steps and increases need cluster level 6; finish upgrading the nodes")) &&
-           (!self->options.has_resets ||
-            level__admits_read(job, SERIES_COUNTER_LEVEL, go,
-                               "resets needs cluster level 7; finish upgrading the nodes")) &&
-           (!self->options.detections ||
-            level__admits_read(job, DETECTIONS_LEVEL, go,
-                               "events of detections need cluster level 6; finish upgrading the nodes"));
-}
-
 static void go(struct job *job)
 {
     struct series_job *self = (struct series_job *)job;
@@ -426,8 +407,6 @@ static void go(struct job *job)
     const struct history_scope scope = {
         .text = self->wanted.key, .size = self->wanted.key_size, .exact = !self->wanted.prefix};
     char detail[HISTORY_DETAIL_BYTES];
-    if (!is_supported(self))
-        return;
     if (!self->resumes)
         self->progress.history = history__stamp(map);
     if (!self->resumes && !self->options.has_resets && map->level < SERIES_COUNTER_LEVEL)

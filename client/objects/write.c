@@ -8,7 +8,6 @@
 #include "api/sluice_removal.h"
 #include "client/client.h"
 #include "client/large/large__.h"
-#include "client/level.h"
 #include "client/objects/write__.h"
 #include "core/base/crc.h"
 #include "core/base/memory/shared.h"
@@ -86,14 +85,6 @@ static bool is_volatile(const struct map *map, uint32_t shard_id)
 static void written(struct ask *ask, const struct reply *reply)
 {
     struct write_job *self = ask->owner;
-    /* A shard applies nothing on a mismatch, and does not remember it. */
-    if (reply->status == SLUICE_IDEMPOTENCY_MISMATCH && self->former_digest != 0) {
-        self->command->request_digest = self->former_digest;
-        self->former_digest = 0;
-        ask->renews_deadline = true;
-        ask__start(ask);
-        return;
-    }
     struct sluice_answer answer = {
         .status = reply->status,
         .detail = reply->detail,
@@ -243,14 +234,6 @@ static void go(struct job *job)
 {
     struct write_job *self = (struct write_job *)job;
     const struct sluice_client *client = job->client;
-    if (self->purges && client->map->level < MAP_LEVEL_EXPIRY) {
-        level__refuse(job, go, SLUICE_INVALID, "a purge needs cluster level 4; upgrade all nodes first");
-        return;
-    }
-    if (self->labeled && !client__labels(client)) {
-        level__refuse(job, go, SLUICE_INVALID, STORED_TYPE_LEVEL_ERROR);
-        return;
-    }
     if (!follow_pools(self) || !pool_takes(self))
         return;
     if (!one_shard(self)) {
@@ -297,38 +280,11 @@ static struct write_job *write_create(struct sluice_client *client, const struct
             job__refuse(&self->job, status, "%s", why);
             return NULL;
         }
-        self->labeled = self->labeled || request->operations[i].labels_size > 0;
         self->patches = self->patches || request->operations[i].kind == SLUICE_PATCH;
         self->objects[i].epoch = request->operations[i].if_match ? request->operations[i].if_epoch : 0;
         self->epochs = self->epochs || self->objects[i].epoch != 0;
     }
     return write__build(self, request, run) ? self : NULL;
-}
-
-/* Moves everything up over the trace contexts, which older nodes would take for parts of the content types. */
-static void leave_traces_out(struct write_job *self)
-{
-    struct wire_command *command = self->command;
-    uint8_t *at = (uint8_t *)command + wire_command_head_size(command);
-    struct wire_operation_view view;
-    size_t offset = 0;
-    while (wire_operation_next(command, &offset, &view)) {
-        struct wire_operation head = *view.operation;
-        size_t type_size = wire_type_size(view.content_type, head.content_type_size);
-        size_t names = head.key_size + type_size, value_at = wire_operation_value_offset(head.key_size, type_size);
-        head.content_type_size = (uint16_t)type_size;
-        head.size = (uint32_t)wire_operation_bytes(head.key_size, type_size, head.value_size);
-        memmove(at + sizeof(head), view.key, names);
-        memset(at + sizeof(head) + names, 0, value_at - sizeof(head) - names);
-        if (self->value == NULL)
-            memmove(at + value_at, view.value, wire_pad(head.value_size));
-        memcpy(at, &head, sizeof(head));
-        at += head.size;
-    }
-    size_t size = (size_t)(at - (uint8_t *)command);
-    self->command_size -= command->size - size;
-    self->ask.body_size = self->command_size;
-    command->size = (uint32_t)size;
 }
 
 /* A node receives a bulk message in slices, straight into the buffer that it keeps; any other it must copy in one step.
@@ -373,8 +329,6 @@ static void seal(struct ask *ask)
         ((struct wire_operation *)(uintptr_t)view.operation)->if_version = UINT64_MAX;
     else if (self->command->deadline != 0 && !ask->renews_deadline)
         return;
-    if (self->command->deadline == 0 && self->traced && !client__traces(ask->client))
-        leave_traces_out(self);
     if (self->command->deadline == 0 || ask->renews_deadline)
         self->command->deadline =
             client__cluster_time(ask->client) + (ask->deadline_ns > now ? ask->deadline_ns - now : 0);
@@ -419,8 +373,8 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
         self->ask.payload_size = (uint32_t)wire_pad(view.operation->value_size);
     }
     /* A single plain write finds its way itself, map or not. */
-    if (wire_is_chained(view.operation) || (self->count == 1 && !self->epochs && !self->patches && !self->purges &&
-                                            !self->labeled && self->into == SLUICE_INTO_ANY))
+    if (wire_is_chained(view.operation) ||
+        (self->count == 1 && !self->epochs && !self->patches && !self->purges && self->into == SLUICE_INTO_ANY))
         ask__start(&self->ask);
     else if (wire_command_in_ledger(command) && self->job.client->map != NULL)
         go(&self->job); /* at once, so that the linked writes of runs leave in their order */

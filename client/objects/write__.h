@@ -9,7 +9,6 @@ struct write_job {
     struct ask ask;
     struct list order; /* client->sequences */
     uint64_t sequence;
-    uint64_t former_digest;       /* see digest_as_before; 0: there is no other to try */
     struct wire_command *command; /* all of it, or up to the value that is sent out of its own buffer */
     size_t command_size;          /* of what lies in `command` */
     struct buf *value;
@@ -20,8 +19,6 @@ struct write_job {
     bool keyed;        /* an Idempotency-Key was given */
     bool patches;      /* there is one among its operations */
     bool purges;       /* its one operation is a purge */
-    bool labeled;      /* one of its operations is */
-    bool traced;       /* with a trace context, which not all nodes may understand */
     uint64_t until_ns; /* not 0: it writes a descriptor, and its deadline is never later */
     enum sluice_write_into into;
     bool epochs;                    /* a condition names one */

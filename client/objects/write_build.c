@@ -179,7 +179,6 @@ bool write__build(struct write_job *self, const struct sluice_write *request, co
     for (size_t i = 0; i < request->operation_count; i++)
         at += put_operation(at, &request->operations[i], trace, !uncopied);
     self->command_size = held;
-    self->traced = trace != NULL;
     return true;
 }
 

@@ -43,7 +43,9 @@ static bool is_untyped(const struct sluice_operation *operation)
     return operation->kind == SLUICE_PUT && operation->content_type_size == 0;
 }
 
-static bool digest_operations(EVP_MD_CTX *context, const struct sluice_write *request, bool fill_in)
+/* REST fills in a content type and the first epoch where other clients leave them out. Both spellings count as one
+ * request, so that it can be retried over another transport. */
+static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *request)
 {
     static const char untyped[] = "application/octet-stream";
     bool good = digest_field(context, &request->ack_delivered, sizeof(request->ack_delivered));
@@ -51,7 +53,7 @@ static bool digest_operations(EVP_MD_CTX *context, const struct sluice_write *re
         const struct sluice_operation *operation = &request->operations[i];
         uint8_t flags = operation_flags(operation), codec = (uint8_t)operation->codec;
         const uint64_t numbers[3] = {operation->if_match ? operation->if_version : 0,
-                                     operation->if_match ? MAX(operation->if_epoch, fill_in ? 1u : 0u) : 0,
+                                     operation->if_match ? MAX(operation->if_epoch, 1u) : 0,
                                      operation->has_object_time ? operation->object_time_ns : 0};
         /* A repeated put of a large value is another upload, so only the descriptor's size and checksum count. */
         size_t id_size =
@@ -59,36 +61,13 @@ static bool digest_operations(EVP_MD_CTX *context, const struct sluice_write *re
         good = digest_field(context, &flags, sizeof(flags)) &&
                (operation->kind != SLUICE_PATCH || digest_field(context, &codec, sizeof(codec))) &&
                digest_field(context, numbers, sizeof(numbers)) &&
-               (fill_in && is_untyped(operation)
+               (is_untyped(operation)
                     ? digest_field(context, untyped, sizeof(untyped) - 1)
                     : digest_field(context, operation->content_type, operation->content_type_size - id_size)) &&
                digest_field(context, operation_data(operation), operation->data_size) &&
                digest_labels(context, operation);
     }
     return good;
-}
-
-/* REST fills in a content type and the first epoch where other clients leave them out. Both spellings count as one
- * request, so that it can be retried over another transport. */
-static bool digest_request(EVP_MD_CTX *context, const struct sluice_write *request)
-{
-    return digest_operations(context, request, true);
-}
-
-/* The previous release filled in nothing, and may have sent the first attempt. */
-static bool digest_as_before(EVP_MD_CTX *context, const struct sluice_write *request)
-{
-    return digest_operations(context, request, false);
-}
-
-static bool leaves_out(const struct sluice_write *request)
-{
-    for (size_t i = 0; i < request->operation_count; i++) {
-        const struct sluice_operation *operation = &request->operations[i];
-        if (is_untyped(operation) || (operation->if_match && operation->if_epoch == 0))
-            return true;
-    }
-    return false;
 }
 
 static bool digest(const struct sluice_write *request,
@@ -136,7 +115,5 @@ bool write__digest(struct write_job *self, const struct sluice_write *request)
 {
     struct wire_command *command = self->command;
     return digest(request, digest_name, command->idempotency, sizeof(command->idempotency)) &&
-           digest(request, digest_request, &command->request_digest, sizeof(command->request_digest)) &&
-           (!leaves_out(request) ||
-            digest(request, digest_as_before, &self->former_digest, sizeof(self->former_digest)));
+           digest(request, digest_request, &command->request_digest, sizeof(command->request_digest));
 }

@@ -63,7 +63,7 @@ bool watch__say_gap(struct sluice_watch *self, const struct sluice_gap *gap)
 
 bool watch__takes_gaps(const struct sluice_watch *self)
 {
-    return self->gaps && sluice__retains(self->client);
+    return self->gaps;
 }
 
 void watch__end(struct sluice_watch *self, enum sluice_status status, const char *detail)

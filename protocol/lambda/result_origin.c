@@ -103,7 +103,7 @@ bool result_origin_rewind(char *labels, size_t size, uint64_t time)
     return true;
 }
 
-size_t result_origin_restore(struct stored_type type, bool keeps, char out[WIRE_STORED_TYPE_BYTES_MAX])
+size_t result_origin_restore(struct stored_type type, char out[WIRE_STORED_TYPE_BYTES_MAX])
 {
     struct sluice_label label;
     uint64_t replaced_at;
@@ -111,7 +111,7 @@ size_t result_origin_restore(struct stored_type type, bool keeps, char out[WIRE_
     if (label_size > 0) {
         type.labels += label_size;
         type.labels_size -= label_size;
-        if (keeps && replaced_at == 0)
+        if (replaced_at == 0)
             return put_with_line(&type, label.value, RESULT_ORIGIN_TEXT_BYTES, out);
     }
     stored_type_put(&type, out);

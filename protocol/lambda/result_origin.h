@@ -42,7 +42,7 @@ size_t result_origin_label_size(const char *labels, size_t size);
  * True: the labels have changed. */
 bool result_origin_rewind(char *labels, size_t size, uint64_t time);
 /* Writes the stored type of a version from a backup, and returns its size. The label of a current result becomes the
- * hidden line if `keeps` is set. Otherwise it is dropped. */
-size_t result_origin_restore(struct stored_type type, bool keeps, char out[WIRE_STORED_TYPE_BYTES_MAX]);
+ * hidden line, and that of a replaced one is dropped. */
+size_t result_origin_restore(struct stored_type type, char out[WIRE_STORED_TYPE_BYTES_MAX]);
 
 #endif

@@ -174,13 +174,16 @@ static bool set(struct ini *self, const struct option_row *row, const char *raw)
         cut_comment(value, "#", is_text);
         value[trimmed_length(value, strlen(value))] = '\0';
     }
-    const char *chosen = value;
     if (row->kind == OPTION_PATH && strcmp(value, literal) != 0 && access(literal, F_OK) == 0) {
-        /* A node must not leave its data behind because its path is now read differently. */
-        LOG_WARN("config", "%s, line %d: %s exists, so its quotes, `#` or no-break spaces are part of the path",
-                 self->path, self->line, literal);
-        chosen = literal;
-    } else if (!quoted && is_text && begins_with_quote(value) && access(value, F_OK) != 0) {
+        /* A node must not start empty because its path is now read differently. */
+        snprintf(self->why, sizeof(self->why),
+                 "%.700s exists, but the quotes, `#` or no-break spaces of this line are not part of the path; rename "
+                 "it, or "
+                 "put its whole name in quotes",
+                 literal);
+        return fail(self, NULL);
+    }
+    if (!quoted && is_text && begins_with_quote(value) && access(value, F_OK) != 0) {
         static const char advice[] =
             "a quoted value needs a pair of straight quotes, and only a comment may follow them";
         if (row->kind != OPTION_TEXT)
@@ -191,7 +194,7 @@ static bool set(struct ini *self, const struct option_row *row, const char *raw)
                  "%s, line %d: the value is \"%s\"; quote it, or put a space after `#` if that starts a comment",
                  self->path, self->line, value);
     }
-    return option__apply(self->reader, row, chosen, self->why) || fail(self, NULL);
+    return option__apply(self->reader, row, value, self->why) || fail(self, NULL);
 }
 
 static int on_setting(void *arg, const char *section, const char *name, const char *raw)

@@ -70,15 +70,17 @@ Test(option, values_that_the_first_release_read_keep_their_meaning)
     cr_assert_str_eq(settings.name, "'tis");
 }
 
-Test(option, a_path_that_exists_with_its_comment_is_used)
+Test(option, a_path_that_exists_with_its_comment_is_refused_unless_it_is_quoted)
 {
     char folder[] = "/tmp/sluice-option-XXXXXX", path[64], line[80];
     cr_assert_not_null(mkdtemp(folder));
     snprintf(path, sizeof(path), "%s/node # on the SSD", folder);
     snprintf(line, sizeof(line), "data = %s", path);
     cr_assert_eq(mkdir(path, 0700), 0);
-    bool good = read_ini(line);
-    cr_assert(rmdir(path) == 0 && rmdir(folder) == 0 && good);
+    const bool refused = !read_ini(line) && strstr(error, "# on the SSD exists") != NULL;
+    snprintf(line, sizeof(line), "data = \"%s\"", path);
+    const bool good = read_ini(line);
+    cr_assert(rmdir(path) == 0 && rmdir(folder) == 0 && refused && good);
     cr_assert_str_eq(settings.data, path);
 }
 

@@ -49,7 +49,7 @@ struct bed {
     unsigned level;      /* of that map; 0: the latest */
     uint64_t epoch;
     uint64_t time; /* of every message */
-    bool old;      /* nodes of a release that does not say how new its map is */
+    bool old;      /* nodes refuse to tell the time of the map group */
     fake_script script;
 };
 

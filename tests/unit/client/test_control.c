@@ -152,7 +152,8 @@ Test(pool, where_keys_are_already_it_is_undone_and_they_are_counted)
     cr_assert_eq(got.status, SLUICE_CONFLICT);
     cr_assert_not_null(strstr(got.detail, "42 versions"), "%s", got.detail);
     cr_assert_eq(count_steps("open"), 4, "all of them, whoever was closed before");
-    cr_assert_str_eq(steps[step_count - 1], "change {\"change\":\"pool_abort\",\"prefix\":\"farm\"}");
+    cr_assert_str_eq(steps[step_count - 1],
+                     "change {\"change\":\"pool_abort\",\"prefix\":\"farm\",\"over_purged\":true}");
     cr_assert_eq(count_steps("change {\"change\":\"pool_live\""), 0);
     bed_close(&bed);
     got_free(&got);

@@ -400,16 +400,3 @@ Test(lambda, what_was_uploaded_through_another_client_a_moment_ago_is_there)
         got_free(&got);
     }
 }
-
-Test(lambda, an_older_release_is_not_asked_for_long_how_new_its_map_is)
-{
-    struct bed bed;
-    struct got got = {0};
-    open_bed(&bed, NULL);
-    bed.old = true;
-    ask(&bed, 6, &got);
-    bed_run(&bed, &got.done, 200);
-    cr_assert_eq(got.status, SLUICE_NOT_FOUND, "%s", got.detail);
-    bed_close(&bed);
-    got_free(&got);
-}

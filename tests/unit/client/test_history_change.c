@@ -28,7 +28,6 @@ Test(history_change, a_conditional_write_that_is_retried_into_another_history_ma
 
     /* The text goes into the list of lambdas, which it closes to add a member to the map. */
     bed.lambdas = "],\"history\":{\"id\":\"7\",\"cause\":\"restored\",\"removals\":[]},\"holds\":[";
-    bed.level = MAP_LEVEL_IDENTITY;
     bed_map(&bed, "", "", 5);
     bed_wait(&bed, &writes, writes + 2, 1000);
     cr_assert_eq(last_condition, UINT64_MAX);

@@ -59,11 +59,8 @@ static void page(bool lists, const char *cursor, struct got *got)
 
 static void expect_an_empty_page_and_then_the_match(bool lists)
 {
-    struct got early = {0}, first = {0}, second = {0};
+    struct got first = {0}, second = {0};
     bed_open(&bed, 1, search);
-    page(lists, NULL, &early);
-    cr_assert(early.status == SLUICE_INVALID && strstr(early.detail, "cluster level 4") != NULL, "%s", early.detail);
-    bed.level = WIRE_LABELS_LEVEL;
     bed_map(&bed, "", "", 5);
     bed_idle(&bed, 10);
     page(lists, NULL, &first);
@@ -72,7 +69,6 @@ static void expect_an_empty_page_and_then_the_match(bool lists)
     page(lists, first.cursor, &second);
     cr_assert(second.status == SLUICE_OK && second.count == 1 && second.versions[0] == found_at &&
               second.cursor == NULL);
-    got_free(&early);
     got_free(&first);
     got_free(&second);
     bed_close(&bed);

@@ -55,7 +55,7 @@ static void script(struct fake *node, struct fabric_link *link, const struct wir
 {
     if (header->type == WIRE_WRITE) {
         take_write(node, link, header, body);
-    } else if (header->type == WIRE_TIME) {
+    } else if (header->type == WIRE_TIME || header->type == WIRE_PINS) {
         fake_reply(node, link, header, SLUICE_OK, 0, NULL, 0);
     } else if (header->shard == 5) {
         store.passes += header->type == WIRE_LIST;
@@ -73,7 +73,6 @@ static void open_store(struct bed *bed, enum large_state state, uint64_t until_n
     store.record = (struct large_record){
         .format = 1, .state = (uint8_t)state, .key_size = strlen(KEY), .size = SIZE, .until_ns = until_ns};
     bed_open(bed, 1, script);
-    bed->level = LARGE_LEVEL;
     bed->time += 1000 * NS_PER_S;
     bed_map(bed,
             ",{\"prefix\":\"" LARGE_POOL_PREFIX "30000000\",\"kind\":\"persistent\",\"state\":\"live\",\"replicas\":3,"

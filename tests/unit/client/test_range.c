@@ -1,5 +1,6 @@
 /* What happened under a prefix, over all shards, in the order of time and from any place on; and versions that are
  * brought back. */
+#include "api/sluice_backup.h"
 #include "tests/unit/client/fake.h"
 
 #define SHARDS 4
@@ -126,13 +127,14 @@ Test(range, it_goes_on_behind_a_page_and_behind_any_version)
     got_free(&got);
 }
 
-Test(range, it_begins_where_nothing_is_missing_unless_a_time_was_named)
+Test(range, a_backup_begins_where_nothing_is_missing_unless_a_time_was_named)
 {
     struct bed bed;
     struct got got = {0};
     open_bed(&bed, 3);
     whole_after = 109;
-    ask(&bed, &(struct sluice_range){.prefix = "", .time_to_ns = 500}, &got);
+    sluice_backup_range(bed.client, &(struct sluice_range){.prefix = "", .time_to_ns = 500}, got_answer, &got);
+    bed_run(&bed, &got.done, 3000);
     check(&got, 10, EVENTS - 10);
     ask(&bed, &(struct sluice_range){.prefix = "", .time_from_ns = 105, .time_to_ns = 500}, &got);
     cr_assert_eq(got.status, SLUICE_GONE);

@@ -65,9 +65,8 @@ Test(write, a_put_is_answered_with_what_the_shard_made_of_it)
 static const struct sluice_trace trace = {.version = 1, .id = {1}, .parent = {2}};
 
 /* One shard has all of farm/. */
-static void map_farm(struct bed *bed, unsigned level)
+static void map_farm(struct bed *bed)
 {
-    bed->level = level;
     bed_map(bed,
             ",{\"prefix\":\"farm\",\"kind\":\"persistent\",\"state\":\"live\",\"replicas\":3,\"affinity\":null,"
             "\"shards\":[5],\"retention\":{},\"lateness\":\"0\"}",
@@ -92,7 +91,7 @@ Test(write, a_large_batch_is_sent_in_bulk)
     struct bed bed;
     struct got got = {0};
     bed_open(&bed, 3, applies_bulk);
-    map_farm(&bed, 1);
+    map_farm(&bed);
     sluice_write(bed.client, &request, got_answer, &got);
     bed_run(&bed, &got.done, 5000);
     cr_assert_eq(got.status, SLUICE_OK, "%s", got.detail);
@@ -139,25 +138,13 @@ static unsigned sent_with(struct bed *bed, const struct sluice_trace *given)
     return traced;
 }
 
-Test(write, a_trace_context_is_sent_once_all_nodes_understand_it)
+Test(write, a_trace_context_is_sent_with_every_operation)
 {
     struct bed bed;
     bed_open(&bed, 3, applies);
-    map_farm(&bed, WIRE_TRACES_LEVEL - 1);
-    cr_assert_eq(sent_with(&bed, &trace), 0);
-    map_farm(&bed, WIRE_TRACES_LEVEL);
-    bed_idle(&bed, 100);
+    map_farm(&bed);
     cr_assert_eq(sent_with(&bed, &trace), 3);
     cr_assert_eq(sent_with(&bed, NULL), 0);
-    bed_close(&bed);
-}
-
-Test(write, a_trace_context_may_come_before_the_client_knows_what_nodes_understand)
-{
-    struct bed bed;
-    bed_open(&bed, 3, applies);
-    map_farm(&bed, WIRE_TRACES_LEVEL);
-    cr_assert_eq(sent_with(&bed, &trace), 3);
     bed_close(&bed);
 }
 

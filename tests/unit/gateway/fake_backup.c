@@ -84,13 +84,6 @@ const struct map *sluice__map(const struct sluice_client *client)
     return &empty;
 }
 
-/* At that level, a backup has no pin, and never asks for the order of pools. */
-bool sluice__retains(const struct sluice_client *client)
-{
-    (void)client;
-    return false;
-}
-
 uint32_t sluice__backup_pool_after(const struct sluice_client *client, uint32_t pool)
 {
     return sluice_pool_after(client, pool);

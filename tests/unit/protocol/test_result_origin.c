@@ -29,11 +29,7 @@ static void check_round_trip(const struct stored_type *type)
     struct result_origin found;
     stored_type_put(type, plain);
     const size_t labeled_size = result_origin_label(plain, plain_size, &origin, 0, labeled);
-    cr_assert_eq(result_origin_restore(backed_up(labeled, labeled_size), false, restored), plain_size);
-    cr_assert_eq(memcmp(restored, plain, plain_size), 0);
-    cr_assert_not(result_origin_read(restored, plain_size, &found));
-
-    size_t size = result_origin_restore(backed_up(labeled, labeled_size), true, restored);
+    size_t size = result_origin_restore(backed_up(labeled, labeled_size), restored);
     cr_assert(result_origin_read(restored, size, &found));
     cr_assert(found.time == origin.time && found.object_time == origin.object_time && found.marks == origin.marks &&
               found.patches);
@@ -67,7 +63,7 @@ Test(result_origin, a_replaced_result_keeps_it_only_in_a_restore_to_an_earlier_t
         const struct stored_type type = backed_up(labeled, labeled_size);
         cr_assert_eq(result_origin_rewind(labeled + (type.labels - labeled), type.labels_size, time),
                      time < replaced_at);
-        const size_t size = result_origin_restore(type, true, restored);
+        const size_t size = result_origin_restore(type, restored);
         cr_assert_eq(result_origin_read(restored, size, &found), time < replaced_at);
         cr_assert(time < replaced_at ? found.time == origin.time : size == 10);
     }
