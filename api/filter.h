@@ -11,8 +11,6 @@
 extern "C" {
 #endif
 
-struct wire_query;
-
 /* All zero: every change. */
 struct sluice_filter {
     bool no_puts, no_deletes;
@@ -31,11 +29,6 @@ const char *sluice_filter_error(const struct sluice_filter *self);
  * filter is not applied: see sluice_labels_match. */
 bool sluice_filter_wants(const struct sluice_filter *self, bool deleted, uint64_t size, const char *content_type,
                          size_t content_type_size);
-/* As a watch's query carries it: in these fields, and the type as the query's `after`, which the caller sets, as it
- * does the label filter. */
-void sluice_filter_write(const struct sluice_filter *self, struct wire_query *query);
-/* The type and the label filter are borrowed from the query. */
-void sluice_filter_read(const struct wire_query *query, struct sluice_filter *out);
 
 #ifdef __cplusplus
 }

@@ -202,6 +202,17 @@ static enum sluice_status send_reference(const struct ask *self, struct peer *pe
     return fabric_send(peer->link, parts, 3, NULL, 0, 0);
 }
 
+static void take_body(const struct ask *self, struct query_body *out)
+{
+    if (self->query != NULL) {
+        query_encode(self->query, out);
+        return;
+    }
+    out->parts[0] = (struct slice){self->body, self->body_size};
+    out->part_count = self->body_size > 0;
+    out->size = self->body_size;
+}
+
 static void send(struct ask *self, struct peer *peer)
 {
     struct sluice_client *client = self->client;
@@ -220,12 +231,14 @@ static void send(struct ask *self, struct peer *peer)
         wait_a_little(self);
         return;
     }
+    struct query_body body;
+    take_body(self, &body);
     bool anywhere = self->any_replica && !self->needs_leader;
     const struct wire_header header = {
         .magic = WIRE_MAGIC,
         .version = WIRE_VERSION,
         .type = self->type,
-        .body_size = (uint32_t)(self->body_size + self->payload_size),
+        .body_size = (uint32_t)(body.size + self->payload_size),
         .request_id = self->request_id,
         .time = client->in_node && self->after > client->seen_time ? self->after : client->seen_time,
         .map_epoch = client->map == NULL ? 0 : client->map->epoch,
@@ -235,11 +248,12 @@ static void send(struct ask *self, struct peer *peer)
         .timeout_ms = timeout_left_ms(self, now),
         .body_crc = self->body_crc,
     };
-    const struct slice parts[2] = {{&header, sizeof(header)}, {self->body, self->body_size}};
+    struct slice parts[1 + QUERY_PARTS_MAX] = {{&header, sizeof(header)}};
+    memcpy(&parts[1], body.parts, body.part_count * sizeof(parts[0]));
     enum sluice_status status =
         self->reference != NULL && may_refer(self, peer)
             ? send_reference(self, peer, header)
-            : fabric_send_stream(peer->link, 0, sizeof(header), parts, self->body_size > 0 ? 2 : 1, self->payload, 0,
+            : fabric_send_stream(peer->link, 0, sizeof(header), parts, 1 + body.part_count, self->payload, 0,
                                  self->payload != NULL ? self->payload_size : 0);
     if (status == SLUICE_TOO_LARGE) {
         verdict_later(self, SLUICE_TOO_LARGE, "the request exceeds the node's message size limit");

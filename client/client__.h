@@ -17,6 +17,7 @@
 #include "protocol/lambda/run.h"
 #include "protocol/map/barrier.h"
 #include "protocol/map/map.h"
+#include "protocol/query/query.h"
 #include "protocol/wire.h"
 
 #define CLIENT_TIMEOUT_MS_DEFAULT 5000u
@@ -314,6 +315,7 @@ struct ask {
     size_t key_size;
     uint32_t flags;
     uint64_t after;
+    const struct query *query; /* not NULL: it is encoded each time it is sent, in place of a body */
     const void *body;
     size_t body_size;
     struct buf *payload;
@@ -430,6 +432,11 @@ void job__nothing(void *arg, const struct sluice_answer *answer);
 /* The parts that all of a job's asks share. */
 void job__ask(struct job *self, struct ask *ask, enum wire_type type,
               void (*done)(struct ask *self, const struct reply *reply));
+/* The same for a query, which must outlive the ask. It goes to the shard of its key, or to that shard. */
+void job__ask_key(struct job *self, struct ask *ask, const struct query *query,
+                  void (*done)(struct ask *self, const struct reply *reply));
+void job__ask_shard(struct job *self, struct ask *ask, const struct query *query, uint32_t shard,
+                    void (*done)(struct ask *self, const struct reply *reply));
 
 /* A job that sends one request. */
 struct single_job {
@@ -474,13 +481,6 @@ void record__object(const struct wire_record_view *view, bool values, struct slu
 void record__show_purge(const struct wire_record_view *view, struct sluice_object *object);
 /* For a backup: puts the label of a result's origin before the object's labels, which can then exceed their limit. */
 void record__show_origin(const struct wire_record_view *view, struct sluice_object *object);
-/* A wire_query with its texts, in one piece of memory. NULL: no memory. */
-struct wire_query *query__create(const char *key, size_t key_size, size_t after_room, size_t *size);
-/* The same with a label filter, which the caller has checked. */
-struct wire_query *query__create_filtered(const struct slice *key, const struct slice *filter, size_t after_room,
-                                          size_t *size);
-/* Sets `after`, for which room was made; returns the query's size. */
-size_t query__set_after(struct wire_query *query, const char *after, size_t size);
 /* OK, or INVALID or FORBIDDEN with a sentence. */
 enum sluice_status query__check_key(const char *key, size_t size, bool admin, const char **why);
 /* NULL, or what is wrong with it. */

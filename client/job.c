@@ -259,6 +259,25 @@ void job__ask(struct job *self, struct ask *ask, enum wire_type type,
     };
 }
 
+void job__ask_key(struct job *self, struct ask *ask, const struct query *query,
+                  void (*done)(struct ask *self, const struct reply *reply))
+{
+    job__ask(self, ask, query_type(query), done);
+    ask->query = query;
+    ask->target = ASK_KEY;
+    ask->key = query->key.data;
+    ask->key_size = query->key.size;
+}
+
+void job__ask_shard(struct job *self, struct ask *ask, const struct query *query, uint32_t shard,
+                    void (*done)(struct ask *self, const struct reply *reply))
+{
+    job__ask(self, ask, query_type(query), done);
+    ask->query = query;
+    ask->target = ASK_SHARD;
+    ask->shard = shard;
+}
+
 static void single_deinit(struct job *job)
 {
     struct single_job *self = (struct single_job *)job;

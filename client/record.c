@@ -5,7 +5,6 @@
 #include "client/client__.h"
 #include "client/objects/reads.h"
 #include "core/base/text.h"
-#include "protocol/lambda/restored.h"
 #include "protocol/restored_losses.h"
 #include "protocol/stored_type.h"
 
@@ -62,40 +61,10 @@ void record__show_origin(const struct wire_record_view *view, struct sluice_obje
     }
 }
 
-struct wire_query *query__create(const char *key, size_t key_size, size_t after_room, size_t *size)
+void query__cut(struct query *query, const struct read_cut *cut)
 {
-    struct wire_query *query = malloc(sizeof(*query) + key_size + after_room);
-    if (query == NULL)
-        return NULL;
-    *query = (struct wire_query){
-        .version = 1,
-        .key_size = (uint16_t)key_size,
-        .to = UINT64_MAX,
-        .time_to = UINT64_MAX,
-        .length = UINT64_MAX,
-    };
-    if (key_size > 0)
-        memcpy(query + 1, key, key_size);
-    *size = sizeof(*query) + key_size;
-    return query;
-}
-
-struct wire_query *query__create_filtered(const struct slice *key, const struct slice *filter, size_t after_room,
-                                          size_t *size)
-{
-    struct wire_query *query = query__create(key->data, key->size, filter->size + after_room, size);
-    if (query != NULL && filter->size > 0) {
-        query->filter_size = (uint16_t)filter->size;
-        memcpy((char *)(query + 1) + key->size, filter->data, filter->size);
-        *size += filter->size;
-    }
-    return query;
-}
-
-void query__cut(struct wire_query *query, const struct read_cut *cut)
-{
-    query->flags |= WIRE_QUERY_AT;
-    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0) {
+    query->timed = true;
+    if (!query->by_event_time) {
         query->time_to = query->time_to < cut->until ? query->time_to : cut->until;
         query->at = query->time_to;
         if (query->time_to <= cut->time)
@@ -103,19 +72,9 @@ void query__cut(struct wire_query *query, const struct read_cut *cut)
     } else {
         query->at = cut->until;
     }
-    query->flags |= WIRE_QUERY_CUT;
-    query->offset = cut->time;
-    query->epoch = cut->origin;
-    if (cut->needs_tags)
-        query->to = CUT_NEEDS_TAGS;
-}
-
-size_t query__set_after(struct wire_query *query, const char *after, size_t size)
-{
-    query->after_size = (uint16_t)size;
-    if (size > 0)
-        memcpy((char *)(query + 1) + query->key_size + query->filter_size, after, size);
-    return wire_query_bytes(query);
+    query->cut = (struct query_cut){.applies = true, .time = cut->time, .origin = cut->origin};
+    if (query->kind == QUERY_RANGE)
+        query->range.needs_tags = cut->needs_tags;
 }
 
 enum sluice_status query__check_key(const char *key, size_t size, bool admin, const char **why)

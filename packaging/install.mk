@@ -30,8 +30,6 @@ shared_library := $(out)/libsluice.so.$(version)
 shared_folders := client core/rdma core/base protocol
 public_headers := $(wildcard api/*.h api/*.hpp)
 library_headers := $(filter-out api/sluice_lambda.%,$(public_headers))
-# Declared in a public header, but their argument is an internal wire format.
-internal_functions := sluice_filter_read sluice_filter_write
 
 $(foreach d,$(shared_folders),$(call objects,$(d))): private CFLAGS += $(pic)
 $(foreach d,$(shared_folders),$(call objects,$(d))): private CXXFLAGS += $(pic)
@@ -39,7 +37,7 @@ $(foreach d,$(shared_folders),$(call objects,$(d))): private CXXFLAGS += $(pic)
 # The library exports the functions that its public headers declare, and nothing else.
 $(out)/libsluice.symbols: $(library_headers) packaging/install.mk
 	$(call say,SYMBOLS,$@)cat $(library_headers) | $(CC) -I. -E -P - | grep -o '\bsluice_[a-z0-9_]*(' | tr -d '(' | \
-	sort -u | grep -vxF $(addprefix -e ,$(internal_functions)) >$@
+	sort -u >$@
 # client/abi/README.md explains the symbol versions.
 $(out)/libsluice.map: client/abi/released.map $(out)/libsluice.symbols
 	$(Q){ cat $<; printf 'SLUICE_$(basename $(version)) {\n'; sed 's/.*/    &;/' $(out)/libsluice.symbols | grep -vxFf $< | sed '1i global:'; \

@@ -56,25 +56,3 @@ bool sluice_filter_wants(const struct sluice_filter *self, bool deleted, uint64_
     return !self->no_puts && size >= self->size_min && (self->size_end == 0 || size < self->size_end) &&
            (self->content_type_size < 2 || type_wanted(self, content_type, content_type_size));
 }
-
-void sluice_filter_write(const struct sluice_filter *self, struct wire_query *query)
-{
-    query->at = (self->no_puts ? WIRE_WATCH_NO_PUTS : 0u) | (self->no_deletes ? WIRE_WATCH_NO_DELETES : 0u);
-    query->offset = self->size_min;
-    query->length = self->size_end == 0 ? UINT64_MAX : self->size_end - self->size_min;
-}
-
-void sluice_filter_read(const struct wire_query *query, struct sluice_filter *out)
-{
-    bool bounded = query->length != 0 && query->length < UINT64_MAX - query->offset;
-    *out = (struct sluice_filter){
-        .no_puts = (query->at & WIRE_WATCH_NO_PUTS) != 0,
-        .no_deletes = (query->at & WIRE_WATCH_NO_DELETES) != 0,
-        .size_min = query->offset,
-        .size_end = bounded ? query->offset + query->length : 0,
-        .content_type = query->after_size > 0 ? wire_query_after(query) : NULL,
-        .content_type_size = query->after_size,
-        .labels = query->filter_size > 0 ? wire_query_filter(query) : NULL,
-        .labels_size = query->filter_size,
-    };
-}

@@ -1,7 +1,7 @@
 /* Progress of a listing that must pass many keys before its first record. Frozen; it extends wire.h.
  *
- * A listing's `offset`, if not 0, is the number of rounds that the node may spend on skipping keys. It then responds
- * with MORE and one progress record, which has the last key that it skipped. Nodes before 0.6.0 ignore `offset`. */
+ * A listing's `skip_rounds`, if not 0, is the number of rounds that the node may spend on skipping keys. It then
+ * responds with MORE and one progress record, which has the last key that it skipped. */
 #ifndef SLUICE_LIST_PROGRESS_H
 #define SLUICE_LIST_PROGRESS_H
 

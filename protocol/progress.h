@@ -29,9 +29,6 @@ struct wire_passed {
 };
 _Static_assert(sizeof(struct wire_passed) == 24, "frozen layout");
 
-/* As the `kind` of a get or a listing by event time: it also sees VERSION_DELAYED. Earlier releases ignore it. */
-#define WIRE_QUERY_KIND_JOIN 1U
-
 /* In `if_version` of an operation with WIRE_MIRRORED, above the source time of its predecessor: it is never late. */
 #define MIRRORED_ON_TIME (UINT64_C(1) << 63)
 

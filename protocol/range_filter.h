@@ -1,5 +1,4 @@
-/* Narrows a WIRE_QUERY_RANGE, in its `after`. A node that does not know of it sends more, which libsluice leaves out.
- */
+/* Narrows a range's query. Frozen layout. */
 #ifndef SLUICE_RANGE_FILTER_H
 #define SLUICE_RANGE_FILTER_H
 
@@ -18,12 +17,9 @@ _Static_assert(sizeof(struct range_filter) == 24, "frozen layout");
 /* The reader is no backup, even if it asks for the values of all keys. */
 #define RANGE_FILTER_READINGS 2u
 
-static inline struct range_filter range_filter_of(const struct wire_query *query)
+static inline bool range_filter_is_empty(const struct range_filter *self)
 {
-    struct range_filter filter = {0};
-    if (query->after_size >= sizeof(filter))
-        memcpy(&filter, wire_query_after(query), sizeof(filter));
-    return filter;
+    return self->object_from == 0 && self->object_to == 0 && self->flags == 0;
 }
 
 static inline bool range_filter_is_exact(const struct range_filter *self)

@@ -17,16 +17,10 @@
 
 #define RESTORED_ORDER_LEVEL 7U
 
-/* In the `epoch` of a backup's range or listing: the records have orders, but no origin tags. */
+/* In place of the time from which a backup's range or listing has origin tags: the records have orders, but no origin
+ * tags. */
 #define ORDER_WITHOUT_TAGS UINT64_MAX
 
-/* In the `length` of a backup's listing: a key's record can follow a carried one, which is always in the same page. */
-#define LIST_CARRIES_READINGS 1U
-/* Also there: the listing has only the keys that need an earlier cut than `at` in a backup of the time `time_to`. A
- * record's `epoch` is the cut to try next. */
-#define LIST_LACKING_READINGS 2U
-/* In the `from` of a get by version: the number comes from a read by event time, so a renumbered copy is wanted. */
-#define GET_TAKES_RENUMBERED 1U
 /* The value of a renumbered copy's BACKDATED_LABEL is this letter and the original's number. */
 #define RENUMBERED_LETTER 'v'
 

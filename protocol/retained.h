@@ -8,16 +8,6 @@
 
 #define RETAINED_LEVEL 5U
 
-/* Range or watch: where versions have been removed, the shard sends a WIRE_RECORD_GAP and the remaining versions,
- * instead of GONE or EPOCH_LOST. */
-#define WIRE_QUERY_RETAINED 16384U
-/* With RETAINED and RESTORED: the run begins with the versions that were restored from a cut. They are in log entries
- * up to the time `offset`. */
-#define WIRE_QUERY_UNORDERED 32768U
-
-/* A listing whose `object_version` is not 0 takes it as a later time. It has only the versions that were written from
- * `time_from` on and replaced by that time. A backup's range with such a value also has what only holds keep. */
-
 /* The first record of a range's page, or the only one of a watch's event. It has no key. Versions up to its `time` may
  * be missing, and `operation` has the WIRE_GAP flags. */
 #define WIRE_RECORD_GAP       1024U

@@ -63,13 +63,4 @@ void stored_type_put(const struct stored_type *self, void *field);
 const char *stored_type_shown(const char *field, size_t *size, uint32_t flags,
                               char scratch[WIRE_STORED_TYPE_BYTES_MAX]);
 
-/* Does the version meet the query's label filter, if that has one? */
-static inline bool stored_type_matches(const struct wire_query *query, const char *field, size_t size)
-{
-    if (query->filter_size == 0)
-        return true;
-    const struct stored_type parts = stored_type_read(field, size);
-    return sluice_labels_match(wire_query_filter(query), query->filter_size, parts.labels, parts.labels_size);
-}
-
 #endif

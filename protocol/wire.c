@@ -18,11 +18,6 @@ _Static_assert(sizeof(struct wire_command) % 8 == 0, "operations begin aligned")
 _Static_assert(WIRE_OPERATIONS_MAX <= UINT16_MAX, "operation_count is 16 bits");
 
 #define OPERATION_FLAGS (WIRE_IF_VERSION | WIRE_IF_ABSENT | WIRE_IF_PRESENT | WIRE_OBJECT_TIME | WIRE_MIRRORED)
-#define QUERY_FLAGS                                                                                                    \
-    (WIRE_QUERY_VERSION | WIRE_QUERY_AT | WIRE_QUERY_VALUES | WIRE_QUERY_DESCENDING | WIRE_QUERY_TOMBSTONES |          \
-     WIRE_QUERY_NO_VALUE | WIRE_QUERY_FROM_TIME | WIRE_QUERY_OBJECT_CLOCK | WIRE_QUERY_RANGE | WIRE_QUERY_RESTORED |   \
-     WIRE_QUERY_CUT | WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_SKIP_PURGED_LATER | WIRE_QUERY_RETAINED |                    \
-     WIRE_QUERY_UNORDERED | WIRE_QUERY_AUTHOR)
 
 static enum sluice_status refuse(enum sluice_status status, const char *sentence, const char **why)
 {
@@ -239,35 +234,6 @@ void wire_traced_put(uint8_t *at, const char *type, size_t type_size, const stru
         return;
     memcpy(at + type_size, trace, sizeof(*trace));
     at[type_size] = 0; /* whatever the caller has as its version */
-}
-
-enum sluice_status wire_query_read(const void *data, size_t size, const struct wire_query **out, const char **why)
-{
-    const struct wire_query *query = data;
-    if (size < sizeof(*query))
-        return refuse(SLUICE_INVALID, "the query is shorter than 88 bytes", why);
-    if (!aligned(data))
-        return refuse(SLUICE_INVALID, "a query begins at a multiple of 8 bytes", why);
-    if (query->version != 1)
-        return refuse(SLUICE_VERSION, "the query is of another version; this side reads version 1", why);
-    if (query->kind > WIRE_PATTERN_REGEX)
-        return refuse(SLUICE_INVALID, "a pattern is a key, a prefix, a glob or a regular expression", why);
-    if ((query->flags & ~QUERY_FLAGS) != 0)
-        return refuse(SLUICE_INVALID, "the query has an unknown flag", why);
-    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) && (query->flags & WIRE_QUERY_RANGE))
-        return refuse(SLUICE_INVALID, "versions of several keys can be ordered only by commit timestamp", why);
-    if ((query->flags & WIRE_QUERY_AUTHOR) && (query->flags & ~(WIRE_QUERY_AUTHOR | WIRE_QUERY_VERSION)))
-        return refuse(SLUICE_INVALID, "an author is asked for by version or by revision, with no other flag", why);
-    if (query->key_size > WIRE_KEY_BYTES_MAX || query->after_size > WIRE_KEY_BYTES_MAX)
-        return refuse(SLUICE_INVALID, "a key, a prefix or a pattern has at most 1,024 bytes", why);
-    if (size != wire_query_bytes(query))
-        return refuse(SLUICE_INVALID, "the query is not as long as its parts", why);
-    const char *wrong =
-        query->filter_size > 0 ? sluice_label_filter_error(wire_query_filter(query), query->filter_size) : NULL;
-    if (wrong != NULL)
-        return refuse(SLUICE_INVALID, wrong, why);
-    *out = query;
-    return SLUICE_OK;
 }
 
 int wire_record_next(const void *data, size_t size, size_t *offset, struct wire_record_view *out)

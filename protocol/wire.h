@@ -31,14 +31,12 @@
 enum wire_type {
     /* client → node */
     WIRE_WRITE = 1, /* body: wire_command. Reply: one wire_record per operation, without values */
-    WIRE_GET = 2,   /* body: wire_query. Reply: one wire_record with the value (or the range asked for) */
-    WIRE_LIST =
-        3, /* body: wire_query (key: prefix, after). Reply: wire_records without values unless WIRE_QUERY_VALUES */
-    WIRE_HISTORY = 4, /* body: wire_query. Reply: wire_records */
+    WIRE_GET = 2,   /* body: a query (query/query.h). Reply: one wire_record with the value (or the range asked for) */
+    WIRE_LIST = 3,  /* body: a query. Reply: wire_records */
+    WIRE_HISTORY = 4, /* body: a query. Reply: wire_records */
     WIRE_TIME = 5, /* body: none. Reply: header.time is the shard leader's HLC, at or above all that it acknowledged; of
                       the map group: header.map_epoch is that of the newest map (older releases say STALE_MAP) */
-    WIRE_WATCH =
-        6, /* body: wire_query (kind, pattern, from). Replies: WIRE_EVENT … until WIRE_CANCEL; a WIRE_REPLY ends it */
+    WIRE_WATCH = 6,  /* body: a query. Replies: WIRE_EVENT … until WIRE_CANCEL; a WIRE_REPLY ends it */
     WIRE_CANCEL = 7, /* ends the watch or stream with this request_id */
     WIRE_MAP = 8, /* body: none; header.map_epoch: what the client has. Replies with the cluster map (JSON) at once if
                      newer, and again with each change */
@@ -54,7 +52,7 @@ enum wire_type {
                            that this node led and has begun to hand over */
     WIRE_LAMBDA_RUN = 15, /* node → node. body: wire_lambda_run. Runs the lambda on an event. Reply: OK and its effects;
                              UNPROCESSABLE and what it said: it has failed; anything else: it has not run to its end */
-    WIRE_DIFFERENCE = 16, /* body: wire_query of a get, `from`: the version that the client has. Any node. Reply: OK and
+    WIRE_DIFFERENCE = 16, /* body: a query that names the version that the client has. Any node. Reply: OK and
                              a wire_record whose value is a patch of that version, with the flag PATCH, or without a
                              value where that is still the version; anything else: get it whole */
     WIRE_OUTBOX = 17,     /* body: u64 revision. Reply: the outbox that the entry left, or NOT_FOUND; see run.h */
@@ -80,7 +78,7 @@ struct wire_header {
                         come with DELETED and CONDITION_FAILED instead: flag RECORD) */
     uint32_t flags;  /* WIRE_FLAG_… */
     uint32_t node;   /* replies: the sender; with NOT_LEADER: who leads, 0 unknown */
-    uint64_t after;  /* requests: answer with nothing older than this HLC; 0 none. Replies: see WIRE_QUERY_RANGE */
+    uint64_t after;  /* requests: answer with nothing older than this HLC; 0 none. Replies: see query_range */
     uint32_t timeout_ms; /* requests */
     uint32_t body_crc;   /* WIRE_WRITE: CRC32C of the body, becomes the entry's body_crc; else 0 */
 };
@@ -328,67 +326,9 @@ _Static_assert(sizeof(struct wire_delta) == 32, "frozen layout");
 
 enum wire_pattern_kind { WIRE_PATTERN_KEY = 1, WIRE_PATTERN_PREFIX = 2, WIRE_PATTERN_GLOB = 3, WIRE_PATTERN_REGEX = 4 };
 
-#define WIRE_QUERY_VERSION    1u  /* get: by version */
-#define WIRE_QUERY_AT         2u  /* get, list: by platform time `at` */
-#define WIRE_QUERY_VALUES     4u  /* list, history, watch: with values */
-#define WIRE_QUERY_DESCENDING 8u  /* history */
-#define WIRE_QUERY_TOMBSTONES 16u /* list: deleted keys too */
-#define WIRE_QUERY_NO_VALUE   32u /* get: facts only (HEAD) */
-#define WIRE_QUERY_FROM_TIME                                                                                           \
-    64u /* watch: from is a time: events with a later time; else `from` is the first revision wanted, 0: from now */
-#define WIRE_QUERY_OBJECT_CLOCK 128u /* get, list, history: see wire_query */
-
-#define WIRE_QUERY_RANGE                                                                                               \
-    256u /* history: key is a prefix: versions of all keys under it, in the order of their times. A reply's            \
-            header.after is the revision at which to go on while it says MORE; with GONE, the time beyond which        \
-            nothing is missing */
-#define WIRE_QUERY_RESTORED                                                                                            \
-    512u                     /* with RANGE: those that a restore brought; without it, those that were written here */
-#define WIRE_QUERY_CUT 1024u /* history, with AT, from cluster level 4: see wire_query */
-/* List and range, from cluster level 4: versions that were purged are left out, instead of making the result GONE. */
-#define WIRE_QUERY_SKIP_PURGED 2048u
-/* Range, with SKIP_PURGED: also those that were purged after its end. 4096 is WIRE_QUERY_AUTHOR. */
-#define WIRE_QUERY_SKIP_PURGED_LATER 8192u
-
 /* Of a watch: bounds of the time between two progress events. Whoever reads wants a sign of life each second. */
 #define WIRE_PROGRESS_MS_MIN 10u
 #define WIRE_PROGRESS_MS_MAX 1000u
-/* What a watch leaves out, in `at`: see api/filter.h. */
-#define WIRE_WATCH_NO_PUTS    1u
-#define WIRE_WATCH_NO_DELETES 2u
-
-struct wire_query {
-    uint8_t version; /* 1 */
-    uint8_t kind;    /* watch: enum wire_pattern_kind */
-    uint16_t flags;  /* WIRE_QUERY_… */
-    uint16_t key_size;
-    uint16_t after_size;
-    uint32_t limit;     /* list, history: records, 0: the page's bytes decide. Watch: milliseconds between two progress
-                           events, within WIRE_PROGRESS_MS_…; 0: the node's own way */
-    uint16_t operation; /* watch: skip operations of revision `from` below this */
-    uint16_t filter_size; /* list, history, watch: of the label filter; 0 below WIRE_LABELS_LEVEL */
-    uint64_t object_version;
-    uint64_t at;
-    uint64_t from, to;           /* history: versions, inclusive, 0 and UINT64_MAX open */
-    uint64_t time_from, time_to; /* history: platform times, inclusive */
-    uint64_t offset, length; /* get: byte range of the value; length UINT64_MAX: to the end. Reply: record.value_size
-                                stays the whole */
-    uint64_t epoch;          /* watch: the epoch that `from` belongs to; 0 any. Difference: the same; 0 the first */
-    /* key (or prefix, or pattern), then the label filter, then after */
-
-    /* OBJECT_CLOCK: `at` (of a get without AT: now), time_from and time_to are object times. Get and list: `to` is the
-     * platform time as of which the clock is read, UINT64_MAX now. History: in the clock's order, beyond version
-     * `object_version` (0: from the beginning), which stood at time_from or, descending, at time_to. */
-
-    /* CUT: shows the versions up to the platform time `offset`, and up to `at` those whose origin has the ID `epoch`
-     * (see run.h). The history of one key may end with a WIRE_RECORD_HIDDEN, as may that or a listing
-     * with a label filter. */
-
-    /* Watch: `at` says what is left out, WIRE_WATCH_NO_…; offset and length bound the sizes of what was put: from
-     * offset on, and less than length above it (0 and UINT64_MAX: no bound); `after` is its media type, see
-     * api/filter.h. A node that does not know of it sends more, which libsluice leaves out. */
-};
-_Static_assert(sizeof(struct wire_query) == 88, "frozen layout");
 
 #define WIRE_RECORD_TOMBSTONE 1u
 #define WIRE_RECORD_VALUE     2u  /* carried_size bytes of value follow */
@@ -432,8 +372,6 @@ enum sluice_status wire_header_read(const void *data, size_t size, const struct 
  */
 enum sluice_status wire_command_read(const void *data, size_t size, const struct wire_command **out,
                                      const char **why) SLUICE_MUST_CHECK;
-enum sluice_status wire_query_read(const void *data, size_t size, const struct wire_query **out,
-                                   const char **why) SLUICE_MUST_CHECK;
 
 struct wire_operation_view {
     const struct wire_operation *operation;
@@ -450,23 +388,6 @@ struct wire_command *wire_retain_command(const struct wire_retain *retain, const
 enum sluice_status wire_retain_read(const void *data, size_t size, struct wire_retain *out,
                                     struct wire_retain_rule rules[WIRE_RETAIN_RULES_MAX],
                                     uint64_t holds[WIRE_RETAIN_HOLDS_MAX], const char **why) SLUICE_MUST_CHECK;
-
-static inline const char *wire_query_key(const struct wire_query *query)
-{
-    return (const char *)(query + 1);
-}
-static inline const char *wire_query_filter(const struct wire_query *query)
-{
-    return (const char *)(query + 1) + query->key_size;
-}
-static inline const char *wire_query_after(const struct wire_query *query)
-{
-    return wire_query_filter(query) + query->filter_size;
-}
-static inline size_t wire_query_bytes(const struct wire_query *query)
-{
-    return sizeof(*query) + query->key_size + query->filter_size + query->after_size;
-}
 
 /* Checks what WIRE_COMMAND_RESTORE asks of the operations of a checked command. */
 enum sluice_status wire_restore_read(const struct wire_command *command, const char **why) SLUICE_MUST_CHECK;

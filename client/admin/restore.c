@@ -33,7 +33,7 @@ struct part {
     struct timer again;
     uint32_t retries; /* of the command under way */
     /* While the keys of that command are examined for held versions: */
-    struct wire_query *query;
+    struct query *query;
     size_t examined, stand_in_count;
     struct sluice_version *stand_ins;
 };
@@ -273,24 +273,21 @@ static void latest_came(struct ask *ask, const struct reply *reply)
 
 static void ask_latest(struct part *part, const struct sluice_version *version)
 {
-    size_t size;
     free(part->query);
-    part->query = query__create(version->key, version->key_size, 0, &size);
+    /* A get returns the current value, which backdated versions may follow. */
+    part->query = query_dup(&(struct query){.kind = QUERY_HISTORY,
+                                            .key = {version->key, version->key_size},
+                                            .limit = 1,
+                                            .time_to = UINT64_MAX,
+                                            .history = {.descending = true, .version_to = UINT64_MAX}});
     if (part->stand_ins == NULL)
         part->stand_ins = calloc(COMMAND_VERSIONS, sizeof(*part->stand_ins));
     if (part->query == NULL || part->stand_ins == NULL) {
         job__refuse(&part->restore->job, SLUICE_MEMORY, "no memory for the versions");
         return;
     }
-    /* A get returns the current value, which backdated versions may follow. */
-    part->query->flags = WIRE_QUERY_DESCENDING;
-    part->query->limit = 1;
-    job__ask(&part->restore->job, &part->ask, WIRE_HISTORY, latest_came);
+    job__ask_shard(&part->restore->job, &part->ask, part->query, part->shard, latest_came);
     part->ask.owner = part;
-    part->ask.target = ASK_SHARD;
-    part->ask.shard = part->shard;
-    part->ask.body = part->query;
-    part->ask.body_size = size;
     part->ask.deadline_ns = clock_monotonic_ns() + part->restore->step_ns;
     ask__start(&part->ask);
 }

@@ -73,23 +73,16 @@ static void finish_because(struct cause_job *self, const char *sentence)
 
 /* --- Requests --- */
 
-bool cause__get(struct cause_job *self, const char *key, size_t size, uint16_t flags,
+bool cause__get(struct cause_job *self, const struct query *query,
                 void (*done)(struct ask *ask, const struct reply *reply))
 {
-    size_t query_size;
     free(self->query);
-    self->query = query__create(key, size, 0, &query_size);
+    self->query = query_dup(query);
     if (self->query == NULL) {
         job__fail(&self->job, SLUICE_MEMORY, "no memory for the request");
         return false;
     }
-    self->query->flags = flags;
-    job__ask(&self->job, &self->ask, WIRE_GET, done);
-    self->ask.target = ASK_KEY;
-    self->ask.key = wire_query_key(self->query);
-    self->ask.key_size = size;
-    self->ask.body = self->query;
-    self->ask.body_size = query_size;
+    job__ask_key(&self->job, &self->ask, self->query, done);
     return true;
 }
 
@@ -97,12 +90,14 @@ bool cause__get(struct cause_job *self, const char *key, size_t size, uint16_t f
 static void ask_author(struct cause_job *self, const char *key, size_t size, uint64_t version,
                        void (*done)(struct ask *ask, const struct reply *reply))
 {
-    if (!cause__get(self, key, size, WIRE_QUERY_AUTHOR | (version != 0 ? WIRE_QUERY_VERSION : 0), done))
-        return;
-    self->query->object_version = version;
-    self->query->limit = self->brief ? 0 : AUTHOR_WITH_EVIDENCE;
-    self->query->length = self->brief ? 0 : AUTHOR_WITH_COPIES;
-    ask__start(&self->ask);
+    const struct query query = {.kind = QUERY_AUTHOR,
+                                .key = {key, size},
+                                .author = {.by_version = version != 0,
+                                           .version = version,
+                                           .with_evidence = !self->brief,
+                                           .with_copies = !self->brief}};
+    if (cause__get(self, &query, done))
+        ask__start(&self->ask);
 }
 
 /* `object` borrows from the reply. False: the job has failed. */
@@ -208,9 +203,11 @@ static void note_came(struct ask *ask, const struct reply *reply)
 static void replay_found(struct cause_job *self, const struct sluice_object *note)
 {
     cause__set(self, "replayed", json_true());
-    if (!cause__get(self, note->key, note->key_size, WIRE_QUERY_VERSION, note_came))
+    struct query query = query_of_latest((struct slice){note->key, note->key_size});
+    query.get.by_version = true;
+    query.get.version = note->version;
+    if (!cause__get(self, &query, note_came))
         return;
-    self->query->object_version = note->version;
     self->ask.flags |= WIRE_FLAG_ADMIN;
     self->ask.target = ASK_SHARD; /* a restore's request is in the shard of its event */
     self->ask.shard = note->shard;
@@ -248,13 +245,14 @@ static void event_came(struct ask *ask, const struct reply *reply)
 
 static void find_event(struct cause_job *self, uint32_t shard, uint64_t epoch)
 {
-    if (!cause__get(self, "", 0, WIRE_QUERY_AUTHOR, event_came))
-        return;
     const bool is_member = self->recorded && (self->head.flags & EVIDENCE_MEMBER) != 0;
     const uint64_t event = is_member ? self->head.event : run_sequence_event(self->author.sequence);
-    self->query->from = run_event_revision(event);
-    self->query->operation = (uint16_t)(event - run_event(self->query->from, 0));
-    self->query->epoch = epoch;
+    const uint64_t revision = run_event_revision(event);
+    const struct query query = {
+        .kind = QUERY_AUTHOR,
+        .author = {.revision = revision, .operation = (uint16_t)(event - run_event(revision, 0)), .epoch = epoch}};
+    if (!cause__get(self, &query, event_came))
+        return;
     self->ask.target = ASK_SHARD;
     self->ask.shard = shard;
     ask__start(&self->ask);

@@ -13,7 +13,7 @@ struct cause_job {
     struct job job; /* its name is the key */
     struct change change;
     struct ask ask;
-    struct wire_query *query;
+    struct query *query;
     uint64_t version; /* that was asked for */
     json_t *document;
     bool broken; /* the document lacks a part, because memory ran out */
@@ -53,9 +53,9 @@ json_t *cause__text(const char *text, size_t size);
 json_t *cause__object(const struct sluice_object *object);
 /* May the caller learn of this key? */
 bool cause__readable(const struct cause_job *self, const char *key, size_t size);
-/* Replaces the job's query and ask by a get of the key, for the caller to complete and start. False: the job has
- * failed. */
-bool cause__get(struct cause_job *self, const char *key, size_t size, uint16_t flags,
+/* Replaces the job's query by a copy of this one, and its ask by one for the caller to complete and start. False: the
+ * job has failed. */
+bool cause__get(struct cause_job *self, const struct query *query,
                 void (*done)(struct ask *ask, const struct reply *reply)) SLUICE_MUST_CHECK;
 /* Answers, which ends the job. */
 void cause__finish(struct cause_job *self);

@@ -178,7 +178,9 @@ static void count_uploads(struct cause_job *self)
 {
     char key[sizeof(LAMBDA__KEY_PREFIX) + sizeof(self->lambda)];
     int size = snprintf(key, sizeof(key), LAMBDA__KEY_PREFIX "%s", self->lambda);
-    if (!cause__get(self, key, (size_t)size, WIRE_QUERY_NO_VALUE, uploads_counted))
+    struct query query = query_of_latest((struct slice){key, (size_t)size});
+    query.values = false;
+    if (!cause__get(self, &query, uploads_counted))
         return;
     self->ask.flags |= WIRE_FLAG_ADMIN;
     ask__start(&self->ask);

@@ -14,7 +14,7 @@ struct cause_lookup {
     struct cause_lookup *next;
     struct cause_job *job;
     struct ask ask;
-    struct wire_query *query;
+    struct query *query;
     json_t *read; /* borrowed from the document */
     uint16_t check;
 };
@@ -54,8 +54,10 @@ static void looked_up(struct ask *ask, const struct reply *reply)
 static void look_up(struct cause_job *self, const struct evidence_item *item, json_t *read)
 {
     struct cause_lookup *lookup = calloc(1, sizeof(*lookup));
-    size_t size = 0;
-    if (lookup == NULL || (lookup->query = query__create(item->key, item->key_size, 0, &size)) == NULL) {
+    const struct query query = {.kind = QUERY_AUTHOR,
+                                .key = {item->key, item->key_size},
+                                .author = {.by_version = true, .version = item->version}};
+    if (lookup == NULL || (lookup->query = query_dup(&query)) == NULL) {
         free(lookup);
         self->broken = true;
         return;
@@ -64,19 +66,12 @@ static void look_up(struct cause_job *self, const struct evidence_item *item, js
     lookup->job = self;
     lookup->read = read;
     lookup->check = item->check;
-    lookup->query->flags = WIRE_QUERY_AUTHOR | WIRE_QUERY_VERSION;
-    lookup->query->object_version = item->version;
     self->lookups = lookup;
     self->lookups_open++;
     const uint64_t half_ns = job__left_ns(&self->job) / 2;
-    job__ask(&self->job, &lookup->ask, WIRE_GET, looked_up);
+    job__ask_key(&self->job, &lookup->ask, lookup->query, looked_up);
     lookup->ask.owner = lookup;
     lookup->ask.deadline_ns = clock_monotonic_ns() + MIN(half_ns, LOOKUP_NS);
-    lookup->ask.target = ASK_KEY;
-    lookup->ask.key = wire_query_key(lookup->query);
-    lookup->ask.key_size = item->key_size;
-    lookup->ask.body = lookup->query;
-    lookup->ask.body_size = size;
     ask__start(&lookup->ask);
 }
 

@@ -64,24 +64,18 @@ static bool request(struct image *self)
                          : version == 0         ? LAMBDA__IN_SERVICE
                                                 : "";
     char key[sizeof(LAMBDA__KEY_PREFIX) + MAP_LAMBDA_NAME_BYTES_MAX + sizeof(LAMBDA__IN_SERVICE)];
-    size_t size;
     int key_size = snprintf(key, sizeof(key), LAMBDA__KEY_PREFIX "%s%s", self->lambda, suffix);
     image__deinit(self);
     if (key_size < 0 || (size_t)key_size >= sizeof(key))
         return false;
-    self->query = query__create(key, (size_t)key_size, 0, &size);
+    struct query query = query_of_latest((struct slice){key, (size_t)key_size});
+    query.get.by_version = version != 0;
+    query.get.version = version;
+    self->query = query_dup(&query);
     if (self->query == NULL)
         return false;
-    if (version != 0)
-        self->query->flags = WIRE_QUERY_VERSION;
-    self->query->object_version = version;
-    job__ask(self->job, &self->ask, WIRE_GET, got);
+    job__ask_key(self->job, &self->ask, self->query, got);
     self->ask.flags |= WIRE_FLAG_ADMIN;
-    self->ask.target = ASK_KEY;
-    self->ask.key = wire_query_key(self->query);
-    self->ask.key_size = (size_t)key_size;
-    self->ask.body = self->query;
-    self->ask.body_size = size;
     ask__start(&self->ask);
     return true;
 }

@@ -10,7 +10,7 @@
 /* An uploaded file that is read back. */
 struct image {
     struct ask ask;
-    struct wire_query *query;
+    struct query *query;
     struct job *job;
     char lambda[MAP_LAMBDA_NAME_BYTES_MAX + 1];
     uint64_t version;

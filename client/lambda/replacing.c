@@ -9,8 +9,7 @@
 struct writer_job {
     struct job job;
     struct ask ask;
-    struct wire_query *query;
-    size_t query_size;
+    struct query *query;
     struct version_writer *out;
 };
 
@@ -35,12 +34,7 @@ static void writer_read(struct ask *ask, const struct reply *reply)
 static void ask_writer(struct job *job)
 {
     struct writer_job *self = (struct writer_job *)job;
-    job__ask(job, &self->ask, WIRE_GET, writer_read);
-    self->ask.target = ASK_KEY;
-    self->ask.key = wire_query_key(self->query);
-    self->ask.key_size = self->query->key_size;
-    self->ask.body = self->query;
-    self->ask.body_size = self->query_size;
+    job__ask_key(job, &self->ask, self->query, writer_read);
     ask__start(&self->ask);
 }
 
@@ -58,14 +52,13 @@ void sluice__version_writer(struct sluice_client *client, const struct sluice_ca
     if (self == NULL)
         return;
     self->out = out;
-    self->query = query__create(key, strlen(key), 0, &self->query_size);
+    self->query = query_dup(&(struct query){.kind = QUERY_AUTHOR,
+                                            .key = {key, strlen(key)},
+                                            .author = {.by_version = true, .version = version, .with_evidence = true}});
     if (self->query == NULL) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return;
     }
-    self->query->flags = WIRE_QUERY_AUTHOR | WIRE_QUERY_VERSION;
-    self->query->object_version = version;
-    self->query->limit = AUTHOR_WITH_EVIDENCE;
     job__later(&self->job, ask_writer);
 }
 

@@ -31,7 +31,7 @@ struct effect {
 struct query_job {
     struct job job;
     struct ask ask;
-    struct wire_query *query;
+    struct query *query;
     struct effect *effect;
 };
 
@@ -212,22 +212,22 @@ static void query_replied(struct ask *ask, const struct reply *reply)
     }
 }
 
-static void describe(const struct effect *self, struct wire_query *query)
+static void describe(const struct effect *self, struct query_precedence *query)
 {
     const struct lambda_write *write = self->write;
     const bool recomputes = (run_origin_marks(&write->origin) & RUN_ORIGIN_RECOMPUTES) != 0;
     const struct map_background *backfill =
         recomputes ? replace_running_for(self->client->map, write->key, write->key_size, write->backfill_to) : NULL;
-    query->from = run_origin_marks(&write->origin) | (is_whole(&self->operation) ? PRECEDENCE_WHOLE : 0) |
-                  (self->operation.has_object_time ? PRECEDENCE_TIMED : 0) |
-                  (evidence_is_of_batch(write->evidence) ? PRECEDENCE_BATCH : 0) |
-                  (backfill != NULL && backfill->replace.to_ns == REPLACE_NO_END ? PRECEDENCE_OPEN_ENDED : 0);
-    query->at = write->origin.object_time;
-    query->object_version = self->operation.has_object_time ? self->operation.object_time_ns : query->at;
-    query->epoch = backfill != NULL ? backfill->to_ns : recomputes ? write->backfill_to : 0;
+    query->marks = run_origin_marks(&write->origin) | (is_whole(&self->operation) ? PRECEDENCE_WHOLE : 0) |
+                   (self->operation.has_object_time ? PRECEDENCE_TIMED : 0) |
+                   (evidence_is_of_batch(write->evidence) ? PRECEDENCE_BATCH : 0) |
+                   (backfill != NULL && backfill->replace.to_ns == REPLACE_NO_END ? PRECEDENCE_OPEN_ENDED : 0);
+    query->origin_event_time = write->origin.object_time;
+    query->event_time = self->operation.has_object_time ? self->operation.object_time_ns : query->origin_event_time;
+    query->earlier_until = backfill != NULL ? backfill->to_ns : recomputes ? write->backfill_to : 0;
     if (builds(write)) {
-        query->from |= PRECEDENCE_BUILDS;
-        query->epoch = write->builds_since;
+        query->marks |= PRECEDENCE_BUILDS;
+        query->earlier_until = write->builds_since;
     }
 }
 
@@ -236,25 +236,19 @@ static void query_start(struct job *job)
     struct query_job *self = (struct query_job *)job;
     const struct lambda_write *write = self->effect->write;
     const struct map_pool *pool = map_pool_of(job->client->map, write->key, write->key_size);
-    size_t size;
-    self->query = query__create(write->key, write->key_size, 0, &size);
+    self->query = query_dup(&(struct query){
+        .kind = QUERY_PRECEDENCE,
+        .key = {write->key, write->key_size},
+        .precedence = {.origin_time = run_origin_asks(&write->origin) ? write->origin.time : write->backfill_to,
+                       .range_end = range_end(job->client->map, write),
+                       .count_limit = pool == NULL ? 0 : map_key_limits(pool, write->key, write->key_size).count}});
     if (self->query == NULL) {
         job__fail(job, SLUICE_MEMORY, "no memory for the request");
         return;
     }
-    self->query->flags = WIRE_QUERY_AUTHOR;
-    self->query->operation = PRECEDENCE_QUERY;
-    self->query->time_from = run_origin_asks(&write->origin) ? write->origin.time : write->backfill_to;
-    self->query->time_to = range_end(job->client->map, write);
-    self->query->to = pool == NULL ? 0 : map_key_limits(pool, write->key, write->key_size).count;
     if (job->client->map->level >= RUN_MARKS_LEVEL && run_origin_asks(&write->origin))
-        describe(self->effect, self->query);
-    job__ask(job, &self->ask, WIRE_GET, query_replied);
-    self->ask.target = ASK_KEY;
-    self->ask.key = wire_query_key(self->query);
-    self->ask.key_size = write->key_size;
-    self->ask.body = self->query;
-    self->ask.body_size = size;
+        describe(self->effect, &self->query->precedence);
+    job__ask_key(job, &self->ask, self->query, query_replied);
     ask__start(&self->ask);
 }
 

@@ -16,7 +16,7 @@
 struct get_job {
     struct job job;
     struct ask ask;
-    struct wire_query *query;
+    struct query *query;
     bool head;
     uint64_t since;   /* what came is to be a patch of that version, or nothing where it is the newest */
     sluice_done done; /* the user's, while on_large has its place */
@@ -43,7 +43,7 @@ static bool is_difference(const struct get_job *self, const struct reply *reply)
 static void on_large(void *arg, const struct sluice_answer *answer)
 {
     const struct get_job *self = arg;
-    const uint64_t size = answer->objects[0].size, offset = self->query->offset, length = self->query->length;
+    const uint64_t size = answer->objects[0].size, offset = self->query->get.offset, length = self->query->get.length;
     const struct sluice_call call = {.timeout_ms = (uint32_t)(job__left_ns(&self->job) / NS_PER_MS) + 1};
     struct sluice_answer refusal = *answer;
     if (offset < size && (length <= WIRE_VALUE_BYTES_MAX || size - offset <= WIRE_VALUE_BYTES_MAX)) {
@@ -66,6 +66,7 @@ static void got(struct ask *ask, const struct reply *reply)
     size_t offset = 0;
     if (self->since != 0 && !is_difference(self, reply)) {
         self->since = 0;
+        self->query->kind = QUERY_GET;
         ask->type = WIRE_GET;
         ask__start(ask);
         return;
@@ -122,11 +123,24 @@ static void got(struct ask *ask, const struct reply *reply)
     sluice_value_unref(body);
 }
 
-static uint16_t get_flags(const struct sluice_get *request)
+static struct query get_query(const struct sluice_get *request, uint64_t known, bool joins)
 {
-    return (uint16_t)((request->version != 0 ? WIRE_QUERY_VERSION : 0u) | (request->at_ns != 0 ? WIRE_QUERY_AT : 0u) |
-                      (request->version == 0 && request->by_object_time ? WIRE_QUERY_OBJECT_CLOCK : 0u) |
-                      (request->head ? WIRE_QUERY_NO_VALUE : 0u));
+    const bool whole = request->since == 0 || request->head || request->offset != 0 || request->length != 0;
+    return (struct query){.kind = whole ? QUERY_GET : QUERY_DIFFERENCE,
+                          .key = {request->key, request->key_size},
+                          .timed = request->at_ns != 0,
+                          .at = request->at_ns,
+                          .by_event_time = request->version == 0 && request->by_object_time,
+                          .known = known,
+                          .joins = joins,
+                          .values = !request->head,
+                          .get = {.by_version = request->version != 0,
+                                  .takes_renumbered = request->version != 0 && request->by_object_time,
+                                  .version = request->version,
+                                  .offset = request->offset,
+                                  .length = request->length == 0 ? UINT64_MAX : request->length,
+                                  .since = whole ? 0 : request->since,
+                                  .since_epoch = whole ? 0 : request->since_epoch}};
 }
 
 void sluice_get(struct sluice_client *client, const struct sluice_get *request, sluice_done done, void *arg)
@@ -137,7 +151,6 @@ void sluice_get(struct sluice_client *client, const struct sluice_get *request, 
 void sluice__get_known(struct sluice_client *client, const struct sluice_get *request, uint64_t known, bool joins,
                        sluice_done done, void *arg)
 {
-    size_t size;
     struct get_job *self = job__create(client, sizeof(*self), &request->call, done, arg, get_deinit);
     if (self == NULL)
         return;
@@ -151,31 +164,17 @@ void sluice__get_known(struct sluice_client *client, const struct sluice_get *re
         job__refuse(&self->job, status, "%s", why);
         return;
     }
-    self->query = query__create(request->key, request->key_size, 0, &size);
+    const struct query query = get_query(request, known, joins);
+    self->query = query_dup(&query);
     if (self->query == NULL) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return;
     }
     self->head = request->head;
-    self->query->flags = get_flags(request);
-    self->query->object_version = request->version;
-    self->query->at = request->at_ns;
-    self->query->to = known;
-    self->query->kind = joins ? WIRE_QUERY_KIND_JOIN : 0;
-    self->query->offset = request->offset;
-    self->query->length = request->length == 0 ? UINT64_MAX : request->length;
-    bool whole = request->since == 0 || request->head || request->offset != 0 || request->length != 0;
-    self->since = whole ? 0 : request->since;
-    self->query->from = whole && request->version != 0 && request->by_object_time ? GET_TAKES_RENUMBERED : self->since;
-    self->query->epoch = self->since == 0 ? 0 : request->since_epoch;
-    job__ask(&self->job, &self->ask, whole ? WIRE_GET : WIRE_DIFFERENCE, got);
-    self->ask.detaches = whole;
-    self->ask.target = ASK_KEY;
-    self->ask.key = wire_query_key(self->query);
-    self->ask.key_size = request->key_size;
+    self->since = query.get.since;
+    job__ask_key(&self->job, &self->ask, self->query, got);
+    self->ask.detaches = query.kind == QUERY_GET;
     self->ask.any_replica = request->stable;
-    self->ask.body = self->query;
-    self->ask.body_size = size;
     ask__start(&self->ask);
 }
 
@@ -198,11 +197,12 @@ _Static_assert(sizeof(struct history_token) == 24, "users keep it");
 struct history_job {
     struct job job;
     struct ask ask;
-    struct wire_query *query;
-    struct wire_query first; /* the query's head before any reply */
+    struct query *query;
+    struct query first; /* the query before any reply */
     uint32_t limit, attempts;
     bool values, descending, by_object_time, fixed;
     bool resumes;
+    bool went_on;             /* a reply has changed the query */
     uint64_t epoch;           /* of the cursor that it resumes from */
     uint64_t search_until_ns; /* with a label filter: from then on the page ends where the search is */
     struct pages pages;
@@ -219,19 +219,19 @@ static void history_deinit(struct job *job)
 /* Brings the query to what follows the last object. False: nothing can. */
 static bool history_go_on(struct history_job *self)
 {
-    struct wire_query *query = self->query;
+    struct query *query = self->query;
     if (self->pages.object_count == 0)
         return false;
     const struct sluice_object *last = &self->pages.objects[self->pages.object_count - 1];
     if (self->by_object_time) {
         *(self->descending ? &query->time_to : &query->time_from) = last->object_time_ns;
-        query->object_version = last->version;
+        query->history.behind = last->version;
         return true;
     }
     if (self->descending)
-        query->to = last->version - 1;
+        query->history.version_to = last->version - 1;
     else
-        query->from = last->version + 1;
+        query->history.version_from = last->version + 1;
     return !self->descending || last->version > 1;
 }
 
@@ -240,13 +240,14 @@ static void history_answer(struct history_job *self, struct sluice_object *last)
 {
     char *cursor = NULL;
     if (last != NULL) {
-        const struct wire_query *query = self->query;
-        struct history_token token = {.bound = self->descending ? query->to : query->from,
+        const struct query *query = self->query;
+        struct history_token token = {.bound =
+                                          self->descending ? query->history.version_to : query->history.version_from,
                                       .descending = self->descending};
         history__label(self->job.client->map, last, false);
         token.epoch = last->epoch & ((UINT64_C(1) << 56) - 1);
         if (self->by_object_time) {
-            token.bound = query->object_version;
+            token.bound = query->history.behind;
             token.object_time = self->descending ? query->time_to : query->time_from;
         }
         cursor = token__write(TOKEN_HISTORY, &token, sizeof(token));
@@ -302,11 +303,11 @@ static void drop_hidden(struct pages *pages)
  * caller has not named that version, and has seen nothing yet. False: the reply stands. */
 static bool history_restart(struct history_job *self, enum sluice_status status)
 {
-    if (status != SLUICE_GONE || self->resumes || memcmp(self->query, &self->first, sizeof(self->first)) == 0 ||
-        ++self->attempts == HISTORY_ATTEMPTS)
+    if (status != SLUICE_GONE || self->resumes || !self->went_on || ++self->attempts == HISTORY_ATTEMPTS)
         return false;
     pages__free(&self->pages);
     *self->query = self->first;
+    self->went_on = false;
     ask__start(&self->ask);
     return true;
 }
@@ -338,11 +339,12 @@ static void history_came(struct ask *ask, const struct reply *reply)
     if (pages->object_count > before)
         drop_hidden(pages);
     if (!more || pages->object_count >= self->limit || pages->bytes >= HISTORY_BYTES_MAX ||
-        (self->query->filter_size > 0 && clock_monotonic_ns() >= self->search_until_ns)) {
+        (self->query->labels.size > 0 && clock_monotonic_ns() >= self->search_until_ns)) {
         history_answer(self, last);
         return;
     }
     self->query->limit = self->limit - (uint32_t)pages->object_count;
+    self->went_on = true;
     ask__start(ask);
 }
 
@@ -350,12 +352,12 @@ static const char *history_query(struct history_job *self, const struct sluice_h
 {
     struct history_token token;
     size_t size;
-    struct wire_query *query = self->query;
-    query->flags =
-        (uint16_t)((request->values ? WIRE_QUERY_VALUES : 0u) | (request->descending ? WIRE_QUERY_DESCENDING : 0u) |
-                   (request->by_object_time ? WIRE_QUERY_OBJECT_CLOCK : 0u));
-    query->from = request->version_from;
-    query->to = request->version_to == 0 ? UINT64_MAX : request->version_to;
+    struct query *query = self->query;
+    query->values = request->values;
+    query->by_event_time = request->by_object_time;
+    query->history.descending = request->descending;
+    query->history.version_from = request->version_from;
+    query->history.version_to = request->version_to == 0 ? UINT64_MAX : request->version_to;
     query->time_from = request->time_from_ns;
     query->time_to = request->time_to_ns == 0 ? UINT64_MAX : request->time_to_ns;
     query->limit = self->limit;
@@ -370,20 +372,20 @@ static const char *history_query(struct history_job *self, const struct sluice_h
     self->epoch = token.epoch;
     if (request->by_object_time) {
         *(request->descending ? &query->time_to : &query->time_from) = token.object_time;
-        query->object_version = token.bound;
+        query->history.behind = token.bound;
         return NULL;
     }
     if (request->descending)
-        query->to = token.bound < query->to ? token.bound : query->to;
+        query->history.version_to = token.bound < query->history.version_to ? token.bound : query->history.version_to;
     else
-        query->from = token.bound > query->from ? token.bound : query->from;
+        query->history.version_from =
+            token.bound > query->history.version_from ? token.bound : query->history.version_from;
     return NULL;
 }
 
 static void history_start(struct sluice_client *client, const struct sluice_history *request,
                           const struct read_cut *cut, uint64_t known, sluice_done done, void *arg)
 {
-    size_t size;
     struct history_job *self = job__create(client, sizeof(*self), &request->call, done, arg, history_deinit);
     if (self == NULL)
         return;
@@ -396,8 +398,9 @@ static void history_start(struct sluice_client *client, const struct sluice_hist
         job__refuse(&self->job, status, "%s", why);
         return;
     }
-    self->query = query__create_filtered(&(struct slice){request->key, request->key_size},
-                                         &(struct slice){request->label_filter, request->label_filter_size}, 0, &size);
+    self->query = query_dup(&(struct query){.kind = QUERY_HISTORY,
+                                            .key = {request->key, request->key_size},
+                                            .labels = {request->label_filter, request->label_filter_size}});
     if (self->query == NULL) {
         job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
         return;
@@ -417,17 +420,12 @@ static void history_start(struct sluice_client *client, const struct sluice_hist
     if (cut != NULL)
         query__cut(self->query, cut);
     if (known != 0) {
-        self->query->flags |= WIRE_QUERY_AT;
-        self->query->at = self->query->offset = known;
+        self->query->timed = true;
+        self->query->at = known;
     }
     self->first = *self->query;
-    job__ask(&self->job, &self->ask, WIRE_HISTORY, history_came);
+    job__ask_key(&self->job, &self->ask, self->query, history_came);
     self->ask.flags |= cut != NULL ? WIRE_FLAG_LOST : 0;
-    self->ask.target = ASK_KEY;
-    self->ask.key = wire_query_key(self->query);
-    self->ask.key_size = request->key_size;
-    self->ask.body = self->query;
-    self->ask.body_size = size;
     self->search_until_ns = self->job.deadline_ns - job__left_ns(&self->job) / 2;
     ask__start(&self->ask);
 }

@@ -49,12 +49,6 @@ struct wire_command *write__command(enum wire_command_kind kind, const char *key
 /* Fills a job's ask that was set up with job__ask: it sends the command to a shard. */
 void write__ask(struct ask *ask, const struct wire_command *command, uint32_t shard);
 
-/* WIRE_QUERY_SKIP_PURGED or 0. */
-static inline uint16_t job__purged_flag(const struct job *self)
-{
-    return self->skips_purged ? WIRE_QUERY_SKIP_PURGED : 0;
-}
-
 /* --- The time of a cut (cut.c) --------------------------------------------------------------------------------------
  */
 
@@ -86,11 +80,12 @@ struct scan;
 struct scan_shard {
     struct scan *scan;
     struct ask ask;
-    struct wire_query *query;
+    struct query *query;
     struct sluice_value *page; /* a copy of the reply that is being read */
     size_t page_size, offset;
     struct wire_record_view view; /* the next record, where `has` */
     bool has, more, fetching;
+    char after[WIRE_KEY_BYTES_MAX]; /* of the query */
 };
 enum scan_loss { SCAN_FAIL, SCAN_SKIP_SHARD, SCAN_READ_PRESENT };
 struct scan {
@@ -104,7 +99,7 @@ struct scan {
     struct slice filter;                                        /* of labels, borrowed */
     uint64_t step_ns; /* 0: the job's deadline holds; else so long may pass without an answer of any shard */
     uint64_t known;   /* not 0: by the object clock, as of this platform time */
-    bool joins;       /* then: see WIRE_QUERY_KIND_JOIN */
+    bool joins;       /* then: see struct query */
     bool changing;    /* then: what is still to come may change what a shard said */
     /* Every shard shows its next record or is at its end: read on with scan__first and scan__next until it is not ready
      * any more. Or it has failed. Either may end the job. */
@@ -112,8 +107,8 @@ struct scan {
     void (*failed)(struct scan *self, const struct reply *reply);
     /* The shard has lost that past. May be NULL, which fails the scan. */
     enum scan_loss (*lost)(struct scan *self, uint32_t shard, enum sluice_status status);
-    /* Not 0: SHARED_LIST_SKIP or _PRESENT, and the scan goes on past a shared pool's loss. False: no memory. */
-    uint16_t shared_mode;
+    /* Unless it is SHARED_LIST_FAIL, the scan goes on past a shared pool's loss. False: no memory. */
+    enum shared_list shared_mode;
     bool (*shared_lost)(struct scan *self, struct slice pool);
 };
 /* Reads begin after `after` (empty: at the first). False: no memory. */

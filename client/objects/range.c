@@ -44,7 +44,7 @@ struct range_job;
 struct run {
     struct range_job *range;
     struct ask ask;
-    struct wire_query *query;
+    struct query *query;
     struct sluice_value *page;
     size_t page_size, offset;
     struct wire_record_view view; /* the next record, where `has` */
@@ -187,8 +187,8 @@ static bool read_record(struct run *run)
         run->has = last == 1;
         if (last != 1)
             return last == 0;
-        run->query->operation =
-            run->view.record->revision == run->query->from ? (uint16_t)(run->view.record->operation + 1) : 0;
+        run->query->range.operation =
+            run->view.record->revision == run->query->range.revision ? (uint16_t)(run->view.record->operation + 1) : 0;
         const struct range_token here = place(run->view.record, self->to);
         if ((self->last.time == 0 || compare(&here, &self->last) > 0) &&
             range_filter_has_time(&self->where, run->view.record->object_time))
@@ -219,7 +219,7 @@ static void refuse_gap(struct run *run, const struct sluice_gap *gap)
         job__fail(job, SLUICE_EPOCH_LOST, gaps__refusal(&run->ask, &lost, job->detail));
         return;
     }
-    run->query->flags &= (uint16_t)~WIRE_QUERY_RETAINED;
+    run->query->with_gaps = false;
     fetch(run);
 }
 
@@ -254,8 +254,8 @@ static void page_came(struct ask *ask, const struct reply *reply)
         return;
     }
     run->more = (reply->flags & WIRE_FLAG_MORE) != 0;
-    run->query->from = reply->header->after;
-    run->query->operation = 0;
+    run->query->range.revision = reply->header->after;
+    run->query->range.operation = 0;
     run->query->limit = MAX(run->query->limit, (self->limit - (uint32_t)self->pages.object_count) / 2);
     if (reply->body_size > 0) {
         run->page = sluice_value_create((uint32_t)reply->body_size);
@@ -358,51 +358,48 @@ static void merge(struct range_job *self)
 /* --- Starting --- */
 
 /* Versions from a restored cut are ordered by shard and revision. The end of the restore bounds the search for them. */
-static void include_unordered(const struct range_job *self, struct wire_query *query, uint32_t shard)
+static void include_unordered(const struct range_job *self, struct query *query, uint32_t shard)
 {
     const struct map_history *history = &self->job.client->map->history;
     if (query->time_from > RANGE_UNORDERED_TIME || shard < self->last.shard)
         return;
-    query->flags |= WIRE_QUERY_UNORDERED;
-    query->offset =
+    query->range.unordered = true;
+    query->range.unordered_until =
         history->cause == MAP_HISTORY_RESTORED && history->restore.current[0] == '\0' ? history->id : UINT64_MAX;
-    query->from = shard == self->last.shard ? self->last.revision : 0;
+    query->range.revision = shard == self->last.shard ? self->last.revision : 0;
 }
 
 static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bool restored)
 {
-    size_t size;
     run->range = self;
-    run->query = query__create_filtered(&(struct slice){self->prefix, self->prefix_size},
-                                        &(struct slice){self->filter, self->filter_size}, sizeof(self->where), &size);
+    run->query = query_dup(&(struct query){
+        .kind = QUERY_RANGE,
+        .key = {self->prefix, self->prefix_size},
+        .labels = {self->filter, self->filter_size},
+        .timed = true,
+        .at = self->to,
+        .time_from = MAX(self->last.time, self->from),
+        .time_to = self->to,
+        .values = self->values,
+        .skips_purged = self->job.skips_purged,
+        .with_gaps = self->with_gaps || self->strict,
+        /* What a shard sends beyond the end of the merged page is read again for the next one. */
+        .limit = MIN(self->limit / (uint32_t)self->shard_count + SHARE_EXTRA, self->limit + 1),
+        .range = {.filter = self->where,
+                  .restored = restored,
+                  .skips_purged_later = self->skips_purged_later,
+                  .with_held = self->with_held,
+                  .names_shared = self->names_shared,
+                  .detail = range_detail_of(self->tags_from)}});
     if (run->query == NULL)
         return false;
-    if (range_filter_is_bounded(&self->where) || self->where.flags != 0)
-        size = query__set_after(run->query, (const char *)&self->where, sizeof(self->where));
-    run->query->flags = (uint16_t)(WIRE_QUERY_RANGE | WIRE_QUERY_AT | (self->values ? WIRE_QUERY_VALUES : 0u) |
-                                   (restored ? WIRE_QUERY_RESTORED : 0u));
-    run->query->flags |= job__purged_flag(&self->job) | (self->skips_purged_later ? WIRE_QUERY_SKIP_PURGED_LATER : 0u);
-    run->query->at = run->query->time_to = self->to;
-    run->query->time_from = self->last.time > self->from ? self->last.time : self->from;
-    /* What a shard sends beyond the end of the merged page is read again for the next one. */
-    run->query->limit = MIN(self->limit / (uint32_t)self->shard_count + SHARE_EXTRA, self->limit + 1);
-    run->query->object_version = self->with_held ? self->to : 0;
-    run->query->epoch = self->tags_from;
-    if (self->with_gaps || self->strict)
-        run->query->flags |= WIRE_QUERY_RETAINED;
-    if (self->names_shared)
-        run->query->length = SHARED_RANGE_NAMES;
     if (self->with_gaps && restored && !range_filter_is_exact(&self->where))
         include_unordered(self, run->query, shard);
     if (self->seen.until != 0)
         query__cut(run->query, &self->seen);
-    job__ask(&self->job, &run->ask, WIRE_HISTORY, page_came);
+    job__ask_shard(&self->job, &run->ask, run->query, shard, page_came);
     run->ask.flags |= self->with_lost ? WIRE_FLAG_LOST : 0;
     run->ask.owner = run;
-    run->ask.target = ASK_SHARD;
-    run->ask.shard = shard;
-    run->ask.body = run->query;
-    run->ask.body_size = size;
     return true;
 }
 

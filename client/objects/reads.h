@@ -9,7 +9,7 @@ struct read_cut {
     uint64_t time;
     uint64_t until;  /* at least `time`; a read waits until its shards have closed it */
     uint64_t origin; /* run_origin.id */
-    bool needs_tags; /* of a range; see CUT_NEEDS_TAGS */
+    bool needs_tags; /* of a range; see query_range */
 };
 
 /* A range has a time_to_ns, which is at most `until`. */
@@ -18,7 +18,7 @@ void sluice__history_in(struct sluice_client *client, const struct sluice_histor
 void sluice__range_in(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
                       sluice_done done, void *arg);
 
-/* Reads by the object clock, of the versions that were committed by `known`. `joins`: see WIRE_QUERY_KIND_JOIN. */
+/* Reads by the object clock, of the versions that were committed by `known`. `joins`: see struct query. */
 void sluice__get_known(struct sluice_client *client, const struct sluice_get *request, uint64_t known, bool joins,
                        sluice_done done, void *arg);
 void sluice__history_known(struct sluice_client *client, const struct sluice_history *request, uint64_t known,
@@ -30,8 +30,8 @@ void sluice__list_known(struct sluice_client *client, const struct sluice_list *
 /* sluice__range_in by another job, as write__start. It leaves out versions that were purged. */
 struct job *range__start(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
                          sluice_done done, void *arg);
-struct wire_query;
-/* Restricts a WIRE_HISTORY query whose other flags are set. */
-void query__cut(struct wire_query *query, const struct read_cut *cut);
+struct query;
+/* Restricts a history or a range whose other fields are set. */
+void query__cut(struct query *query, const struct read_cut *cut);
 
 #endif

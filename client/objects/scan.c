@@ -55,10 +55,10 @@ static bool read_record(struct scan_shard *shard)
 static bool pass_shared_loss(struct scan_shard *shard, const struct reply *reply)
 {
     struct scan *self = shard->scan;
-    if (self->shared_mode == 0 || reply->status != SLUICE_GONE || reply->header == NULL ||
-        (reply->header->after & ~shard->query->from) == 0)
+    if (self->shared_mode == SHARED_LIST_FAIL || reply->status != SLUICE_GONE || reply->header == NULL ||
+        (reply->header->after & ~shard->query->list.accepted_losses) == 0)
         return false;
-    shard->query->from |= reply->header->after;
+    shard->query->list.accepted_losses |= reply->header->after;
     shard->fetching = true;
     if (self->shared_lost(self, (struct slice){reply->body, reply->body_size}))
         ask__start(&shard->ask);
@@ -73,7 +73,9 @@ static void fetch(struct scan_shard *shard, const char *after, size_t after_size
     shard->fetching = true;
     if (shard->scan->step_ns != 0)
         shard->ask.deadline_ns = clock_monotonic_ns() + shard->scan->step_ns;
-    shard->ask.body_size = query__set_after(shard->query, after, after_size);
+    if (after_size > 0)
+        memcpy(shard->after, after, after_size);
+    shard->query->list.after = (struct slice){shard->after, after_size};
     ask__start(&shard->ask);
 }
 
@@ -88,8 +90,8 @@ static void page_came(struct ask *ask, const struct reply *reply)
         return;
     bool lost = reply->status == SLUICE_GONE || reply->status == SLUICE_EPOCH_LOST;
     const enum scan_loss loss = lost && self->lost != NULL ? self->lost(self, ask->shard, reply->status) : SCAN_FAIL;
-    if (loss == SCAN_READ_PRESENT && (shard->query->flags & WIRE_QUERY_AT) != 0) {
-        shard->query->flags &= (uint16_t)~WIRE_QUERY_AT;
+    if (loss == SCAN_READ_PRESENT && shard->query->timed) {
+        shard->query->timed = false;
         shard->query->at = 0;
         shard->fetching = true;
         ask__start(ask);
@@ -179,47 +181,50 @@ struct scan_shard *scan__first(struct scan *self)
     return first;
 }
 
+static struct query first_query(const struct scan *self, struct slice prefix, uint64_t at)
+{
+    return (struct query){.kind = QUERY_LIST,
+                          .key = prefix,
+                          .labels = self->filter,
+                          .timed = true,
+                          .at = at,
+                          .by_event_time = self->known != 0,
+                          .known = self->known,
+                          .joins = self->known != 0 && self->joins,
+                          .values = self->values,
+                          .skips_purged = self->job->skips_purged,
+                          .limit = self->page_limit,
+                          .list = {.tombstones = self->tombstones,
+                                   .shared = self->shared_mode,
+                                   .skip_rounds = self->step_ns != 0 ? SKIP_ROUNDS : 0,
+                                   .readings = self->readings_at != 0 ? LIST_LACKING_READINGS
+                                               : self->carries        ? LIST_CARRIES_READINGS
+                                                                      : LIST_WITHOUT_READINGS,
+                                   .orders = self->tags_from != 0,
+                                   .tags = self->tags_from != 0 && self->tags_from != ORDER_WITHOUT_TAGS,
+                                   .origins = self->origins,
+                                   .tags_from = self->tags_from,
+                                   .backup_time = self->readings_at,
+                                   .written_from = self->written_from,
+                                   .replaced_by = self->replaced_by}};
+}
+
 bool scan__start(struct scan *self, struct job *job, const uint32_t *shards, size_t count, const struct slice *prefix,
                  const struct slice *after, uint64_t at)
 {
     self->job = job;
+    const struct query query = first_query(self, *prefix, at);
     self->shards = calloc(count + 1, sizeof(*self->shards));
     if (self->shards == NULL)
         return false;
     for (; self->count < count; self->count++) {
         struct scan_shard *shard = &self->shards[self->count];
-        size_t size;
         shard->scan = self;
-        shard->query = query__create_filtered(prefix, &self->filter, WIRE_KEY_BYTES_MAX, &size);
+        shard->query = query_dup(&query);
         if (shard->query == NULL)
             return false;
-        shard->query->flags = (uint16_t)(WIRE_QUERY_AT | (self->values ? WIRE_QUERY_VALUES : 0u) |
-                                         (self->tombstones ? WIRE_QUERY_TOMBSTONES : 0u));
-        shard->query->flags |= job__purged_flag(job);
-        shard->query->at = at;
-        shard->query->operation = self->shared_mode;
-        shard->query->time_from = self->written_from;
-        shard->query->object_version = self->replaced_by;
-        shard->query->epoch = self->tags_from;
-        shard->query->kind = self->origins ? LIST_WITH_ORIGINS : 0;
-        if (self->carries)
-            shard->query->length = LIST_CARRIES_READINGS;
-        if (self->readings_at != 0) {
-            shard->query->length = LIST_LACKING_READINGS;
-            shard->query->time_to = self->readings_at;
-        }
-        if (self->known != 0) {
-            shard->query->flags |= WIRE_QUERY_OBJECT_CLOCK;
-            shard->query->to = self->known;
-            shard->query->kind = self->joins ? WIRE_QUERY_KIND_JOIN : 0;
-        }
-        shard->query->offset = self->step_ns != 0 ? SKIP_ROUNDS : 0;
-        shard->query->limit = self->page_limit;
-        job__ask(job, &shard->ask, WIRE_LIST, page_came);
+        job__ask_shard(job, &shard->ask, shard->query, shards[self->count], page_came);
         shard->ask.owner = shard;
-        shard->ask.target = ASK_SHARD;
-        shard->ask.shard = shards[self->count];
-        shard->ask.body = shard->query;
     }
     for (size_t i = 0; i < count; i++)
         fetch(&self->shards[i], after->data, after->size);

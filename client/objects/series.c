@@ -36,12 +36,20 @@ struct progress {
 };
 _Static_assert(offsetof(struct progress, key) == offsetof(struct progress, position) + 144, "users keep it");
 
+struct sent {
+    struct series_request request;
+    struct series_tail tail;
+    struct series_counter counter;
+};
+
 struct series_job {
     struct job job;
     struct ask ask;
     struct cut clock;
     struct job *listing; /* NULL: none is under way */
-    struct wire_query *query;
+    struct query query;
+    char key[WIRE_KEY_BYTES_MAX]; /* of the query, as is `sent` */
+    struct sent sent;
     struct sluice_series wanted; /* its key is the job's name, and its other pointers are stale */
     struct series_request request;
     struct step_options options;
@@ -70,7 +78,6 @@ static void series_deinit(struct job *job)
     pages__free(&self->results);
     bytes_free(&self->keys);
     bytes_free(&self->data);
-    free(self->query);
 }
 
 static void no_memory(struct series_job *self)
@@ -110,15 +117,11 @@ static void answer(struct series_job *self, bool more)
 
 static void append_request(struct series_job *self)
 {
-    struct {
-        struct series_request request;
-        struct series_tail tail;
-        struct series_counter counter;
-    } after = {self->request, self->progress.tail, self->progress.counter};
+    struct sent after = {self->request, self->progress.tail, self->progress.counter};
     after.counter.counter.resets = (uint8_t)self->options.resets;
-    after.counter.to_ns = self->query->time_to;
-    if (self->counter_size != 0 && self->progress.scanning != COUNTING_LATE && self->query->time_to < INT64_MAX)
-        self->query->time_to++;
+    after.counter.to_ns = self->query.time_to;
+    if (self->counter_size != 0 && self->progress.scanning != COUNTING_LATE && self->query.time_to < INT64_MAX)
+        self->query.time_to++;
     after.request.position = self->progress.position;
     after.request.flags |= self->progress.scanning == COUNTING_LATE ? SERIES_LATE : 0;
     after.tail.reports_increase = self->options.increase;
@@ -128,25 +131,25 @@ static void append_request(struct series_job *self)
         after.request.step_ns = run.step_ns;
         after.request.origin_ns = after.tail.until_ns = run.until_ns;
     }
-    self->ask.body_size = query__set_after(self->query, (const char *)&after,
-                                           sizeof(after.request) + self->tail_size + self->counter_size);
+    self->sent = after;
+    self->query.series.request =
+        (struct slice){&self->sent, sizeof(after.request) + self->tail_size + self->counter_size};
 }
 
 static void ask_slice(struct series_job *self)
 {
     const struct progress *progress = &self->progress;
     const struct sluice_series *wanted = &self->wanted;
-    *self->query = (struct wire_query){
-        .version = 1,
-        .flags = (uint16_t)(WIRE_QUERY_AT | WIRE_QUERY_CUT | (wanted->by_object_time ? WIRE_QUERY_OBJECT_CLOCK : 0)),
-        .key_size = progress->key_size,
-        .limit = self->left - self->taken,
-        .time_from = progress->incomplete != 0 ? 0 : wanted->time_from_ns,
-        .time_to = wanted->time_to_ns == 0 ? UINT64_MAX : wanted->time_to_ns,
-        .at = MIN(progress->at, self->cut.until),
-        .offset = MIN(progress->at, self->cut.time),
-        .epoch = self->cut.origin};
-    self->ask.key = memcpy(self->query + 1, progress->key, progress->key_size);
+    self->query =
+        (struct query){.kind = QUERY_SERIES,
+                       .key = {memcpy(self->key, progress->key, progress->key_size), progress->key_size},
+                       .timed = true,
+                       .by_event_time = wanted->by_object_time,
+                       .limit = self->left - self->taken,
+                       .time_from = progress->incomplete != 0 ? 0 : wanted->time_from_ns,
+                       .time_to = wanted->time_to_ns == 0 ? UINT64_MAX : wanted->time_to_ns,
+                       .at = MIN(progress->at, self->cut.until),
+                       .cut = {.applies = true, .time = MIN(progress->at, self->cut.time), .origin = self->cut.origin}};
     self->ask.key_size = progress->key_size;
     append_request(self);
     ask__start(&self->ask);
@@ -482,9 +485,7 @@ static bool init(struct series_job *self, const struct sluice_series *request, c
     const bool columns = request->step_ns == 0;
     self->wanted = *request;
     self->wanted.key = self->job.name = text__dup(request->key, request->key_size);
-    self->query = malloc(sizeof(*self->query) + WIRE_KEY_BYTES_MAX + sizeof(self->request) + self->tail_size +
-                         self->counter_size);
-    if (self->query == NULL || self->job.name == NULL)
+    if (self->job.name == NULL)
         return false;
     self->request = (struct series_request){.step_ns = request->step_ns,
                                             .origin_ns = request->origin_ns,
@@ -501,9 +502,8 @@ static bool init(struct series_job *self, const struct sluice_series *request, c
     if (self->left == 0)
         self->left = columns ? SLUICE_ROWS_MAX : STEPS_DEFAULT;
     self->until_ns = clock_monotonic_ns() + MIN(job__left_ns(&self->job) / 2, NS_PER_S);
-    job__ask(&self->job, &self->ask, WIRE_HISTORY, slice_came);
-    self->ask.target = ASK_KEY;
-    self->ask.body = self->query;
+    self->query = (struct query){.kind = QUERY_SERIES, .key = {self->key, 0}};
+    job__ask_key(&self->job, &self->ask, &self->query, slice_came);
     return true;
 }
 

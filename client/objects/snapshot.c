@@ -12,7 +12,7 @@
 
 struct snapshot_key {
     struct ask ask;
-    struct wire_query *query;
+    struct query *query;
     struct sluice_object object;
 };
 
@@ -193,19 +193,12 @@ static void key_came(struct ask *ask, const struct reply *reply)
 static void start_key(struct snapshot_job *self, struct snapshot_key *key)
 {
     key->object =
-        (struct sluice_object){.key = wire_query_key(key->query), .key_size = key->query->key_size, .content_type = ""};
-    key->query->flags = WIRE_QUERY_AT;
+        (struct sluice_object){.key = key->query->key.data, .key_size = key->query->key.size, .content_type = ""};
+    key->query->timed = true;
     key->query->at = self->at;
-    if (self->by_object_time) {
-        key->query->flags |= WIRE_QUERY_OBJECT_CLOCK;
-        key->query->to = self->known;
-    }
-    job__ask(&self->job, &key->ask, WIRE_GET, key_came);
-    key->ask.target = ASK_KEY;
-    key->ask.key = wire_query_key(key->query);
-    key->ask.key_size = key->query->key_size;
-    key->ask.body = key->query;
-    key->ask.body_size = sizeof(*key->query) + key->query->key_size;
+    key->query->by_event_time = self->by_object_time;
+    key->query->known = self->known;
+    job__ask_key(&self->job, &key->ask, key->query, key_came);
     ask__start(&key->ask);
 }
 
@@ -312,8 +305,8 @@ static bool gather_shards(struct snapshot_job *self)
 {
     const struct sluice_client *client = self->job.client;
     for (size_t i = 0; i < self->key_count; i++) {
-        const struct wire_query *query = self->keys[i].query;
-        const struct route *route = route__of_key(client, wire_query_key(query), query->key_size);
+        const struct query *query = self->keys[i].query;
+        const struct route *route = route__of_key(client, query->key.data, query->key.size);
         if (route != NULL && !add_shard(self, route->id))
             return false;
     }
@@ -355,12 +348,12 @@ static const char *copy_request(struct snapshot_job *self, const struct sluice_s
         return "no memory for the request";
     for (size_t i = 0; i < request->key_count; i++) {
         struct snapshot_key *key = &self->keys[i];
-        size_t size;
         *status = query__check_key(request->keys[i], request->key_sizes[i], request->call.admin, &why);
         if (*status != SLUICE_OK)
             return why;
         *status = SLUICE_MEMORY;
-        key->query = query__create(request->keys[i], request->key_sizes[i], 0, &size);
+        const struct query query = query_of_latest((struct slice){request->keys[i], request->key_sizes[i]});
+        key->query = query_dup(&query);
         if (key->query == NULL)
             return "no memory for the request";
         self->key_count++;

@@ -13,18 +13,19 @@
 static void prepare(struct ask *ask)
 {
     struct feed *self = ask->owner;
-    struct wire_query *query = self->query;
+    struct query *query = self->query;
     if (query == NULL)
         return;
     bool by_position = self->received_revision != 0 && self->received_time > self->received_closed;
-    query->flags =
-        (uint16_t)((self->watch->values ? WIRE_QUERY_VALUES : 0u) | (by_position ? 0u : WIRE_QUERY_FROM_TIME));
-    query->flags |= watch__takes_gaps(self->watch) ? WIRE_QUERY_RETAINED : 0;
-    query->from = by_position ? self->received_revision : self->received_closed;
-    query->operation = by_position ? (uint16_t)self->received_next : 0;
+    query->values = self->watch->values;
+    query->with_gaps = watch__takes_gaps(self->watch);
+    query->watch.by_time = !by_position;
+    query->watch.time = self->received_closed;
+    query->watch.revision = self->received_revision;
+    query->watch.operation = (uint16_t)self->received_next;
     /* The map may be late with an epoch when a stream begins; once it stands, another epoch means that events are lost.
      */
-    query->epoch = self->acknowledged || self->received_revision != 0 ? self->epoch : 0;
+    query->watch.epoch = self->acknowledged || self->received_revision != 0 ? self->epoch : 0;
 }
 
 /* --- Handing over --- */
@@ -369,25 +370,27 @@ static struct feed *feed_make(struct sluice_watch *watch, enum wire_type type)
 struct feed *feed__create(struct sluice_watch *watch, uint32_t shard, uint64_t epoch)
 {
     struct feed *self = feed_make(watch, WIRE_WATCH);
-    size_t size;
     if (self == NULL)
         return NULL;
     const struct sluice_filter *filter = &watch->filter;
-    self->query =
-        query__create_filtered(&(struct slice){watch->pattern, watch->pattern_size},
-                               &(struct slice){filter->labels, filter->labels_size}, filter->content_type_size, &size);
+    self->query = query_dup(&(struct query){
+        .kind = QUERY_WATCH,
+        .key = {watch->pattern, watch->pattern_size},
+        .labels = {filter->labels, filter->labels_size},
+        .watch = {.pattern = (uint8_t)watch->kind,
+                  .progress_ms = watch->progress_ms < WIRE_PROGRESS_MS_MAX ? watch->progress_ms : WIRE_PROGRESS_MS_MAX,
+                  .no_puts = filter->no_puts,
+                  .no_deletes = filter->no_deletes,
+                  .size_min = filter->size_min,
+                  .size_end = filter->size_end,
+                  .content_type = {filter->content_type, filter->content_type_size}}});
     if (self->query == NULL) {
         free(self);
         return NULL;
     }
-    sluice_filter_write(filter, self->query);
-    size = query__set_after(self->query, filter->content_type, filter->content_type_size);
-    self->query->kind = (uint8_t)watch->kind;
-    self->query->limit = watch->progress_ms < WIRE_PROGRESS_MS_MAX ? watch->progress_ms : WIRE_PROGRESS_MS_MAX;
     self->ask.target = ASK_SHARD;
     self->ask.shard = shard;
-    self->ask.body = self->query;
-    self->ask.body_size = size;
+    self->ask.query = self->query;
     self->shard = shard;
     self->epoch = epoch;
     self->received_closed = self->closed = watch->from.time;

@@ -31,7 +31,7 @@ bool position__read(const char *text, struct watch_cursor *out) SLUICE_MUST_CHEC
 struct feed {
     struct sluice_watch *watch;
     struct ask ask;
-    struct wire_query *query; /* NULL for a log */
+    struct query *query; /* NULL for a log */
     uint32_t shard;
     uint64_t epoch; /* as the map said when it began; 0 unknown */
     /* How far the stream has come: from here it is taken up again. */

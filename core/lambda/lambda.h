@@ -74,7 +74,7 @@ struct lambda_call {
     uint64_t deadline_ns; /* clock_monotonic_ns: answer DEADLINE rather than later */
     /* Reads, if `cut_origin` is not 0: of the versions after `cut_time`, only those of that origin are there. */
     uint64_t cut_time, cut_origin;
-    bool cut_needs_tags; /* see CUT_NEEDS_TAGS */
+    bool cut_needs_tags; /* see query_range.needs_tags */
     bool without_value;  /* get: the metadata is enough */
     bool joins;          /* a read at one event time also sees the results of lambdas that lagged */
     bool partial;        /* with `note_lost`: a read succeeds without what is lost */

@@ -139,20 +139,16 @@ static void dispatch(struct host *self, void *link, const struct wire_header *he
         read__serve(replica, link, header, body);
         break;
     case WIRE_WATCH: {
-        const struct wire_query *query = NULL;
+        struct query query;
         const char *why = "malformed";
-        enum sluice_status status = wire_query_read(body, header->body_size, &query, &why);
+        enum sluice_status status = query_decode(header->type, body, header->body_size, &query, &why);
         if (status != SLUICE_OK)
             serve__text(self, link, header, status, why);
-        else if (query->flags & WIRE_QUERY_OBJECT_CLOCK)
-            serve__text(
-                self, link, header, SLUICE_INVALID,
-                "a watch cannot use the object clock; each event has both its commit timestamp and its event time");
         else if (replica->paxos.role != PAXOS_LEADER ||
                  (replica->epoch > 1 && machine_began(replica->machine) == 0)) /* it cannot tell yet what was lost */
             serve__elsewhere(replica, link, header->request_id);
         else
-            watch__start(replica, link, header, query);
+            watch__start(replica, link, header, &query);
         break;
     }
     default:

@@ -8,6 +8,7 @@
 #include "core/base/thread.h"
 #include "core/versions/delta.h"
 #include "node/lambda/lambda_env.h"
+#include "protocol/query/query.h"
 #include "protocol/stored_type.h"
 
 #define THREADS_MAX   16u
@@ -325,8 +326,8 @@ struct differing {
     char own_type[WIRE_CONTENT_TYPE_BYTES_MAX + 1]; /* the object's, where there is no patch */
     char stored_type[WIRE_STORED_TYPE_BYTES_MAX];   /* `type`, with the object's labels */
     struct buf *patch;
-    struct wire_query query; /* followed by the key */
-    char key[];
+    struct query query;
+    char texts[]; /* of the query */
 };
 
 /* Fills in `stored_type`, and returns its size. */
@@ -367,7 +368,7 @@ static const char *differ(struct node__codecs *self, struct differing *differing
     static const char *const types[] = {
         [WIRE_CODEC_APPEND] = "application/vnd.sluice.append", [WIRE_CODEC_ZSTD] = "application/zstd"};
     const struct lambda_coding coding = {.diff = true,
-                                         .key = {differing->key, differing->query.key_size},
+                                         .key = differing->query.key,
                                          .content_type = {to->object.content_type, to->object.content_type_size},
                                          .value = {from->object.data, from->object.data_size},
                                          .other = {to->object.data, to->object.data_size},
@@ -402,24 +403,24 @@ static bool is_of(const struct reading *reading, uint64_t epoch)
 static void differing_work(struct node__codecs *self, struct node__coding *coding)
 {
     struct differing *differing = (struct differing *)coding;
-    const struct wire_query *query = &differing->query;
+    const struct query *query = &differing->query;
     struct reading to = {.request = {.call = call_for(differing),
-                                     .key = differing->key,
-                                     .key_size = query->key_size,
-                                     .version = (query->flags & WIRE_QUERY_VERSION) ? query->object_version : 0,
-                                     .at_ns = (query->flags & WIRE_QUERY_AT) ? query->at : 0,
-                                     .by_object_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0,
+                                     .key = query->key.data,
+                                     .key_size = query->key.size,
+                                     .version = query->get.by_version ? query->get.version : 0,
+                                     .at_ns = query->timed ? query->at : 0,
+                                     .by_object_time = query->by_event_time,
                                      .stable = (differing->header.flags & WIRE_FLAG_STABLE) != 0}};
     struct reading from = {
-        .request = {.key = differing->key, .key_size = query->key_size, .version = query->from, .stable = true}};
-    if (read_one(self, &to) && is_of(&to, query->epoch)) {
+        .request = {.key = query->key.data, .key_size = query->key.size, .version = query->get.since, .stable = true}};
+    if (read_one(self, &to) && is_of(&to, query->get.since_epoch)) {
         const struct sluice_object *object = &to.object;
         from.request.call = call_for(differing);
-        if (object->version == query->from) {
+        if (object->version == query->get.since) {
             snprintf(differing->own_type, sizeof(differing->own_type), "%.*s", (int)object->content_type_size,
                      object->content_type);
             differing->type = differing->own_type;
-        } else if (read_one(self, &from) && is_of(&from, query->epoch)) {
+        } else if (read_one(self, &from) && is_of(&from, query->get.since_epoch)) {
             differing->type = differ(self, differing, &from, &to);
         }
         if (differing->type != NULL)
@@ -427,7 +428,7 @@ static void differing_work(struct node__codecs *self, struct node__coding *codin
                 .flags =
                     (uint16_t)((differing->patch == NULL ? 0u : WIRE_RECORD_VALUE | WIRE_RECORD_PATCH) |
                                (object->late ? WIRE_RECORD_LATE : 0u) | (object->restored ? WIRE_RECORD_RESTORED : 0u)),
-                .key_size = query->key_size,
+                .key_size = (uint16_t)query->key.size,
                 .content_type_size = store_type(differing, object),
                 .value_size = (uint32_t)object->size,
                 .carried_size = differing->patch == NULL ? 0 : differing->patch->size,
@@ -459,7 +460,7 @@ static void differing_done(struct node__codecs *self, struct node__coding *codin
     *at = differing->next;
     self->differing_count--;
     if (differing->link != NULL && differing->record.version != 0)
-        host_reply_record(host, differing->link, &differing->header, &differing->record, differing->key,
+        host_reply_record(host, differing->link, &differing->header, &differing->record, differing->query.key.data,
                           differing->stored_type, differing->patch);
     else if (differing->link != NULL)
         host_reply(host, differing->link, &differing->header, SLUICE_UNPROCESSABLE, 0, NULL, 0);
@@ -477,18 +478,18 @@ void codecs__difference(struct node__codecs *self, struct fabric_link *link, con
                         const void *body)
 {
     struct node *node = self->lambdas->node;
-    const struct wire_query *query = NULL;
+    struct query query;
     const char *why = "malformed";
-    enum sluice_status status = wire_query_read(body, header->body_size, &query, &why);
+    enum sluice_status status = query_decode(header->type, body, header->body_size, &query, &why);
     if (status != SLUICE_OK) {
         host_reply(node->host, link, header, status, 0, why, strlen(why));
         return;
     }
     struct differing *differing =
-        self->differing_count >= DIFFERING_MAX ? NULL : calloc(1, sizeof(*differing) + query->key_size);
+        self->differing_count >= DIFFERING_MAX ? NULL : calloc(1, sizeof(*differing) + query_texts_size(&query));
     if (differing != NULL) {
         const struct map *map = node__map(node);
-        const struct map_pool *pool = map == NULL ? NULL : map_pool_of(map, wire_query_key(query), query->key_size);
+        const struct map_pool *pool = map == NULL ? NULL : map_pool_of(map, query.key.data, query.key.size);
         uint64_t timeout_ms =
             header->timeout_ms == 0 || header->timeout_ms > WAIT_MS_MAX ? WAIT_MS_MAX : header->timeout_ms;
         differing->coding = (struct node__coding){
@@ -499,8 +500,7 @@ void codecs__difference(struct node__codecs *self, struct fabric_link *link, con
             clock_monotonic_ns() + timeout_ms * NS_PER_MS / 2; /* the value may have to follow whole */
         if (pool != NULL && pool->delta_lambda != NULL)
             snprintf(differing->lambda, sizeof(differing->lambda), "%s", pool->delta_lambda);
-        differing->query = *query;
-        memcpy(differing->key, wire_query_key(query), query->key_size);
+        differing->query = query_copy(&query, differing->texts);
         if (give(self, &differing->coding)) {
             differing->next = self->differing;
             self->differing = differing;

@@ -4,14 +4,8 @@
 
 #include "protocol/lambda/run.h"
 
-/* A flag of a WIRE_GET's query, alone or with WIRE_QUERY_VERSION. The reply is a wire_author and a wire_record without
- * a value, also for a tombstone. A query without a key asks for the version that operation `operation` of revision
- * `from` made in the shard's epoch `epoch`; GONE if the shard does not have it. */
-#define WIRE_QUERY_AUTHOR 4096U
-/* As the `limit` of such a query: it also asks for the run's evidence. Earlier releases ignore it. */
-#define AUTHOR_WITH_EVIDENCE 1U
-/* As its `length`: it also asks for WIRE_AUTHOR_COPY and WIRE_AUTHOR_WITHDRAWAL. Earlier releases ignore it. */
-#define AUTHOR_WITH_COPIES 1U
+/* The reply to a query_author is a wire_author and a wire_record without a value, also for a tombstone. It is GONE if
+ * the shard does not have that revision. */
 
 #define WIRE_AUTHOR_RUN        1U  /* an effect of a lambda */
 #define WIRE_AUTHOR_EARLY_RUN  2U  /* an effect from below RUN_LEVEL, which knows only its origin's time */

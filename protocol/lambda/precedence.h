@@ -9,18 +9,12 @@
 
 #include "protocol/lambda/author.h"
 
-/* The `operation` of a query with WIRE_QUERY_AUTHOR and a key whose reply is a wire_precedence. `time_from` is the time
- * of the write's origin, `time_to` the end of the backfill's range, and `to` the key's count limit or 0. */
-#define PRECEDENCE_QUERY 1U
-
-/* From RUN_MARKS_LEVEL on, the query's `from` has the origin's marks and these flags. `at` is then the origin's event
- * time, and `object_version` the write's, or else the same. With RUN_ORIGIN_RECOMPUTES, `epoch` is the commit timestamp
- * up to which the backfill reads, or 0 if none is known. */
+/* Flags in the `marks` of a query_precedence, whose reply is a wire_precedence. */
 #define PRECEDENCE_WHOLE      1U  /* an unconditional put or delete */
 #define PRECEDENCE_OPEN_ENDED 2U  /* the range of that backfill has no end */
 #define PRECEDENCE_TIMED      4U  /* the write has an event time */
 #define PRECEDENCE_BATCH      8U  /* the origin is only that of the first of several events */
-#define PRECEDENCE_BUILDS     16U /* `epoch` is the write's builds_since, and the results that it names are not newer */
+#define PRECEDENCE_BUILDS     16U /* the results that the write's builds_since names are not newer */
 
 /* In the run header of a live event's delete: it leaves a tombstone even if the key has no value, so that a backfill
  * finds a newer result there. */

@@ -1,8 +1,8 @@
 /* What unfinished pipelines need to know after a restore; see docs/design/lambdas.md. Frozen from cluster level 6 on.
  *
  * A version takes an *origin tag* through a backup and its restore: a 54-bit hash of its origin's ID, above two flags.
- * 0 means that it has none. A backup's range or listing asks for tags with a time in the query's `epoch`. Each record
- * then has a tag in its own `epoch`, or 0 if it is older than that time. */
+ * 0 means that it has none. A backup's range or listing asks for tags from a time on. Each record
+ * then has a tag in its `epoch`, or 0 if it is older than that time. */
 #ifndef PROTOCOL_RESTORED_H
 #define PROTOCOL_RESTORED_H
 
@@ -12,9 +12,6 @@
 #define ORIGIN_TAG_RUN        1U /* a lambda wrote it */
 #define ORIGIN_TAG_BACKGROUND 2U /* see RUN_ORIGIN_BACKGROUND */
 #define ORIGIN_TAG_FLAGS      UINT64_C(3)
-
-/* In `to` of a range with WIRE_QUERY_CUT: it fails with GONE at a restored version that has no tag. */
-#define CUT_NEEDS_TAGS 1U
 
 /* In every shard: the ends of the unfinished backfills' ranges, as little-endian uint64_t. */
 #define BACKFILL_ENDS_KEY RESUME_PREFIX "+backfills/0"

@@ -20,8 +20,7 @@
 #define RESULT_ORIGIN_LINE_BYTES     (RESULT_ORIGIN_TEXT_BYTES + 2) /* with the mark and a newline */
 #define RESULT_ORIGIN_LINE_BYTES_MAX (RESULT_ORIGIN_LINE_BYTES + sizeof(RESULT_ORIGIN_LABEL) + 16) /* as a label */
 
-/* These ask for the labels: the first in `kind` of a backup's listing, the second in `epoch` of its range. */
-#define LIST_WITH_ORIGINS  2U
+/* In place of the time from which a backup's range has origin tags: it also has these labels. */
 #define RANGE_WITH_ORIGINS 2U
 
 struct result_origin {

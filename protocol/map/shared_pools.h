@@ -13,15 +13,6 @@
 /* In a change of a pool: its author knows of shared pools. */
 #define SHARED_KNOWN "knows_shared"
 
-/* In the `operation` of a listing's query. If a shared pool inside the prefix has lost the listing's time, the node
- * responds GONE with that pool's prefix as the body, and a bit in the header's `after`. The client accepts the loss by
- * asking again with that bit in `from`. The keys that lack the time are then left out, or read at the present. */
-#define SHARED_LIST_SKIP    1U
-#define SHARED_LIST_PRESENT 2U
-/* In the `length` of a range's query, with WIRE_QUERY_RETAINED. Each shared pool's gap then has a record of its own at
- * the start of the page, with the pool's prefix as its key. */
-#define SHARED_RANGE_NAMES 1U
-
 struct map_limits {
     uint64_t count, age_ns, bytes, ttl_ns, max_bytes; /* 0: no limit */
 };

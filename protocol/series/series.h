@@ -1,4 +1,4 @@
-/* One slice of a scan over a key's values. It is a WIRE_HISTORY with a cut, whose `after` is a series_request. The
+/* One slice of a scan over a key's values. The query has a cut, and carries a series_request. The
  * reply is a series_position, followed by steps or by a block of columns. Frozen; it extends wire.h. */
 #ifndef PROTOCOL_SERIES_SERIES_H
 #define PROTOCOL_SERIES_SERIES_H

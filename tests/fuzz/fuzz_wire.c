@@ -8,6 +8,7 @@
 #include "core/versions/rules/trimmed.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/outbox.h"
+#include "protocol/query/query.h"
 #include "protocol/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -154,10 +155,26 @@ static void read_author(const void *data, size_t size)
     touch_type(view.content_type, view.record->content_type_size);
 }
 
+static void read_queries(const void *data, size_t size)
+{
+    static const uint8_t types[] = {WIRE_GET, WIRE_DIFFERENCE, WIRE_LIST, WIRE_HISTORY, WIRE_WATCH};
+    for (size_t i = 0; i < sizeof(types); i++) {
+        struct query query;
+        struct query_body body;
+        const char *why = NULL;
+        if (query_decode(types[i], data, size, &query, &why) != SLUICE_OK)
+            continue;
+        ASSERT(query_type(&query) == types[i]);
+        query_encode(&query, &body);
+        ASSERT(body.size <= size);
+        for (unsigned part = 0; part < body.part_count; part++)
+            touch(body.parts[part].data, body.parts[part].size);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct wire_header *header = NULL;
-    const struct wire_query *query = NULL;
     const char *why = NULL;
     /* Aligned as the fabric hands it up, and not a byte more than there is. */
     void *copy = malloc(size > 0 ? size : 1);
@@ -168,10 +185,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         touch(header + 1, header->body_size);
     else
         ASSERT(why != NULL);
-    if (wire_query_read(copy, size, &query, &why) == SLUICE_OK) {
-        touch(wire_query_key(query), query->key_size);
-        touch(wire_query_after(query), query->after_size);
-    }
+    read_queries(copy, size);
     read_command(copy, size);
     read_records(copy, size);
     read_outbox(copy, size);

@@ -75,7 +75,7 @@ def test_the_library_exports_its_public_functions_and_nothing_else(prefix):
     exported = set(re.findall(r" [B-Z] (\w+)", run("nm", "-D", "--defined-only", library)))
     headers = "".join(file.read_text() for file in (prefix / "include/sluice").glob("*.h") if "lambda" not in file.name)
     declared = set(re.findall(r"\b(sluice_\w+)\(", re.sub(r"/\*.*?\*/", "", headers, flags=re.S)))
-    assert exported == declared - {"sluice_filter_read", "sluice_filter_write"}
+    assert exported == declared
     assert {"sluice_open", "sluice_watch_start", "sluice_connect", "sluice_status_text"} <= exported
 
 

@@ -13,7 +13,7 @@ struct search {
 };
 
 /* `record` borrows from `body`. */
-static enum sluice_status ask(uint32_t group, uint32_t turn, const struct wire_query *query, struct bytes *body,
+static enum sluice_status ask(uint32_t group, uint32_t turn, const struct query *query, struct bytes *body,
                               struct wire_author *author, struct wire_record_view *record)
 {
     uint64_t nodes = sim_wanted(group), damaged;
@@ -33,29 +33,24 @@ static enum sluice_status ask(uint32_t group, uint32_t turn, const struct wire_q
 static bool follow(void *arg, const struct version *output)
 {
     struct search *search = arg;
-    struct {
-        struct wire_query query;
-        char key[16];
-    } by_key = {{.flags = WIRE_QUERY_AUTHOR | WIRE_QUERY_VERSION,
-                 .key_size = (uint16_t)output->key_size,
-                 .object_version = output->version},
-                ""};
+    const struct query by_key = {.kind = QUERY_AUTHOR,
+                                 .key = {output->key, output->key_size},
+                                 .author = {.by_version = true, .version = output->version}};
     struct bytes body = {0};
     struct wire_author author;
     struct wire_record_view found;
     char text[48] = "", *dot;
-    memcpy(by_key.key, output->key, output->key_size);
     memcpy(text, output->value, output->value_size < sizeof(text) - 1 ? output->value_size : sizeof(text) - 1);
     const uint64_t revision = strtoull(text, &dot, 10);
     const uint64_t named = run_event(revision, (uint32_t)strtoul(dot + 1, NULL, 10));
-    if (ask(sim_group_of(output->key, output->key_size), search->turn++, &by_key.query, &body, &author, &found) ==
+    if (ask(sim_group_of(output->key, output->key_size), search->turn++, &by_key, &body, &author, &found) ==
         SLUICE_OK) {
         const uint64_t event = run_sequence_event(author.sequence), feed = sim_run_feed(search->group);
-        const struct wire_query by_revision = {.flags = WIRE_QUERY_AUTHOR,
-                                               .epoch = 1,
-                                               .from = run_event_revision(event),
-                                               .operation =
-                                                   (uint16_t)(event - run_event(run_event_revision(event), 0))};
+        const struct query by_revision = {
+            .kind = QUERY_AUTHOR,
+            .author = {.epoch = 1,
+                       .revision = run_event_revision(event),
+                       .operation = (uint16_t)(event - run_event(run_event_revision(event), 0))}};
         if ((author.client != feed && author.client != run_own_client(feed)) || event < named ||
             (event > named && sim_delivery.batch == 0))
             sim_fail("the author of a lambda's output \"%s\" is another feed or event", text);

@@ -6,6 +6,7 @@
 #include <zstd.h>
 
 #include "core/base/crc.h"
+#include "protocol/query/layout__.h"
 #include "tests/sim/delivered.h"
 #include "tests/sim/sim.h"
 

@@ -9,6 +9,7 @@
 
 #include "api/sluice_status.h"
 #include "core/base/panic.h"
+#include "protocol/slice.h"
 
 struct buf {
     atomic_uint refs;
@@ -53,11 +54,5 @@ enum sluice_status bytes_append(struct bytes *self, const void *data, size_t siz
 enum sluice_status bytes_printf(struct bytes *self, const char *format, ...)
     __attribute__((format(printf, 2, 3))) SLUICE_MUST_CHECK;
 void bytes_free(struct bytes *self);
-
-/* A borrowed run of bytes. */
-struct slice {
-    const void *data;
-    size_t size;
-};
 
 #endif

@@ -6,18 +6,6 @@
 #include "protocol/lambda/restored.h"
 #include "protocol/restored_order.h"
 
-/* Does a range or a listing ask for the orders of its versions? */
-static inline bool causes__orders_wanted(const struct wire_query *query)
-{
-    return query->epoch != 0 && (query->flags & WIRE_QUERY_CUT) == 0;
-}
-
-/* Does it ask for tags too? */
-static inline bool causes__wanted(const struct wire_query *query)
-{
-    return causes__orders_wanted(query) && query->epoch != ORDER_WITHOUT_TAGS;
-}
-
 /* The tag of the version that this operation has made in `shard`. */
 uint64_t causes__tag(uint32_t shard, const struct wire_command *command, const struct wire_operation_view *view,
                      const struct version *version);

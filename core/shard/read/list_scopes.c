@@ -4,10 +4,9 @@
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_scopes.h"
 #include "core/shard/read/read__.h"
-#include "protocol/map/shared_pools.h"
 
 /* Has a restore left out that time in a scope which the listing needs? */
-static bool is_cut_off(const struct replica *self, const struct wire_query *query, const struct versions_range *range,
+static bool is_cut_off(const struct replica *self, const struct query *query, const struct versions_range *range,
                        struct scope_losses *losses)
 {
     for (uint64_t rest = versions_scopes_under(self->versions, range->prefix) & ~losses->accepted; rest != 0;
@@ -19,14 +18,15 @@ static bool is_cut_off(const struct replica *self, const struct wire_query *quer
     return false;
 }
 
-enum sluice_status list_scopes__walk(struct replica *self, const struct wire_query *query,
+enum sluice_status list_scopes__walk(struct replica *self, const struct query *query,
                                      const struct versions_range *range, versions_visit visit, void *arg,
                                      uint32_t *lost)
 {
     const uint64_t own = scope_bit(versions_scope_of(self->versions, range->prefix));
-    const uint64_t nested = query->operation == 0 ? 0 : versions_scopes_under(self->versions, range->prefix) & ~own;
-    struct scope_losses losses = {.accepted = query->from & nested,
-                                  .reads_present = query->operation == SHARED_LIST_PRESENT && !range->by_object_time};
+    const uint64_t nested =
+        query->list.shared == SHARED_LIST_FAIL ? 0 : versions_scopes_under(self->versions, range->prefix) & ~own;
+    struct scope_losses losses = {.accepted = query->list.accepted_losses & nested,
+                                  .reads_present = query->list.shared == SHARED_LIST_PRESENT && !range->by_object_time};
     const enum sluice_status status = read__before_restored(self, query) && is_cut_off(self, query, range, &losses)
                                           ? SLUICE_GONE
                                           : versions_list_despite(self->versions, range, &losses, visit, arg);

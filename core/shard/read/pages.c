@@ -27,17 +27,17 @@ struct page {
     uint64_t until_ns; /* monotonic */
     uint32_t flags;    /* of the request */
     bool with_values, internal, more;
-    bool replaced_only;           /* see protocol/retained.h */
+    bool replaced_only;           /* see query_list */
     bool orders, carries;         /* see protocol/restored_order.h */
-    bool origins;                 /* see LIST_WITH_ORIGINS */
+    bool origins;                 /* see protocol/lambda/result_origin.h */
     const struct version *latest; /* of the key that a listing is visiting */
     struct entry_reader *tags;    /* not NULL: a listing with origin tags */
     uint64_t tag;                 /* of the version that is being visited */
     enum sluice_status status;
-    uint64_t damaged;        /* looking for the entry that can't be read: its revision */
-    uint32_t skipped;        /* keys */
-    struct wire_query *rest; /* of a listing that has found nothing yet and yields: what is left to do */
-    const struct wire_query *query;
+    uint64_t damaged;   /* looking for the entry that can't be read: its revision */
+    uint32_t skipped;   /* keys */
+    struct query *rest; /* of a listing that has found nothing yet and yields: what is left to do */
+    const struct query *query;
     struct corrections *corrections; /* of a history's key */
     versions_visit visit;            /* behind current_visit or reading_visit */
     char *passed;                    /* not NULL: the last key that a listing has skipped */
@@ -50,17 +50,13 @@ struct page {
 /* The listing from behind a key on. */
 static void page_rest(struct page *page, struct slice key)
 {
-    size_t head = wire_query_bytes(page->query) - page->query->after_size;
-    page->rest = calloc(1, wire_pad(head + key.size));
-    if (page->rest == NULL) {
+    struct query rest = *page->query;
+    rest.list.after = key;
+    if (rest.list.skip_rounds > 1) /* until it reports its progress */
+        rest.list.skip_rounds--;
+    page->rest = query_dup(&rest);
+    if (page->rest == NULL)
         page->status = SLUICE_MEMORY;
-        return;
-    }
-    memcpy(page->rest, page->query, head);
-    memcpy((char *)page->rest + head, key.data, key.size);
-    page->rest->after_size = (uint16_t)key.size;
-    if (page->rest->offset > 1) /* rounds until it reports its progress */
-        page->rest->offset--;
 }
 
 static bool page_omits(const struct page *page, const struct version *version)
@@ -84,7 +80,7 @@ static enum sluice_status append_tagged(struct page *page, const struct version 
 static enum sluice_status append_carried(struct page *page, const struct version *version, size_t size)
 {
     struct carried carried;
-    const uint64_t cut = page->replaced_only ? page->query->object_version : page->query->at;
+    const uint64_t cut = page->replaced_only ? page->query->list.replaced_by : page->query->at;
     enum sluice_status status = versions_find_carried(page->replica->versions, version, cut, &carried);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
@@ -197,11 +193,11 @@ static enum sluice_status was_replaced(const struct page *page, const struct ver
 {
     struct version later;
     *out = false;
-    if (version->time < page->query->time_from)
+    if (version->time < page->query->list.written_from)
         return SLUICE_OK;
     enum sluice_status status =
         versions_by_time(page->replica->versions, (struct slice){version->key, version->key_size},
-                         page->query->object_version, false, &later);
+                         page->query->list.replaced_by, false, &later);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? SLUICE_OK : status;
     *out = later.version != version->version;
@@ -213,7 +209,7 @@ static enum sluice_status was_replaced(const struct page *page, const struct ver
 static enum sluice_status find_tag(struct page *page, const struct version *version)
 {
     page->tag = 0;
-    if (version->time < page->query->epoch || version_is_backdated(version))
+    if (version->time < page->query->list.tags_from || version_is_backdated(version))
         return SLUICE_OK;
     const enum sluice_status status = entry_reader__find(page->tags, version);
     if (status == SLUICE_OK && !page->tags->entry.lost)
@@ -229,14 +225,14 @@ static bool sparse_visit(void *arg, const struct version *version)
     struct page *page = arg;
     struct replica *replica = page->replica;
     struct version whole;
-    bool seen = stored_type_matches(page->query, version->content_type, version->content_type_size);
+    bool seen = query_labels_match(page->query, version->content_type, version->content_type_size);
     if (page_omits(page, version))
         return true;
     if (page->left == 0) {
         page->more = true;
         return false;
     }
-    if (seen && (page->query->flags & WIRE_QUERY_CUT) != 0)
+    if (seen && page->query->cut.applies)
         page->status = read_cut__sees_version(replica->versions, page->query, version, &seen);
     else if (seen && page->replaced_only)
         page->status = was_replaced(page, version, &seen);
@@ -248,7 +244,7 @@ static bool sparse_visit(void *arg, const struct version *version)
         return page_hide(page, version);
     if (!page->with_values)
         return page_visit(page, version);
-    const bool backs_up = (page->query->flags & WIRE_QUERY_SKIP_PURGED) != 0 && page->query->filter_size == 0;
+    const bool backs_up = page->query->skips_purged && page->query->labels.size == 0;
     page->status = backs_up && version_is_backdated(version)
                        ? versions_current_as(replica->versions, version, true, &whole)
                        : versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
@@ -270,17 +266,16 @@ static bool current_visit(void *arg, const struct version *latest)
     struct page *page = arg;
     struct version current;
     page->latest = latest;
-    const bool backs_up = (page->query->flags & WIRE_QUERY_SKIP_PURGED) != 0;
+    const bool backs_up = page->query->skips_purged;
     const bool with_value = page->with_values && page->visit == page_visit;
-    if ((page->query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 || (backs_up && !with_value) ||
-        !version_is_backdated(latest))
+    if (page->query->by_event_time || (backs_up && !with_value) || !version_is_backdated(latest))
         return page->visit(page, latest);
     page->status = backs_up ? versions_current_as(page->replica->versions, latest, with_value, &current)
                             : versions_shown(page->replica->versions, (struct slice){latest->key, latest->key_size},
                                              latest, with_value, &current);
     if (page->status != SLUICE_OK)
         return false;
-    const bool omitted = (current.flags & VERSION_TOMBSTONE) != 0 && (page->query->flags & WIRE_QUERY_TOMBSTONES) == 0;
+    const bool omitted = (current.flags & VERSION_TOMBSTONE) != 0 && !page->query->list.tombstones;
     const bool more = omitted || page->visit(page, &current);
     version_release(&current);
     return more;
@@ -290,11 +285,11 @@ static bool current_visit(void *arg, const struct version *latest)
 static bool lacking_visit(void *arg, const struct version *latest)
 {
     struct page *page = arg;
-    const struct wire_query *query = page->query;
+    const struct query *query = page->query;
     uint64_t cut;
     if (page_omits(page, latest))
         return true;
-    page->status = versions_cut_for_readings(page->replica->versions, latest, query->at, query->time_to, &cut);
+    page->status = versions_cut_for_readings(page->replica->versions, latest, query->at, query->list.backup_time, &cut);
     if (page->status != SLUICE_OK || cut == query->at)
         return page->status == SLUICE_OK && page_hide(page, latest);
     page->status = append_tagged(page, latest, cut);
@@ -304,28 +299,28 @@ static bool lacking_visit(void *arg, const struct version *latest)
 }
 
 /* Does a history ask for one state of its key: by number, by commit timestamp, or as the latest up to a time? */
-static bool asks_for_state(const struct wire_query *query)
+static bool asks_for_state(const struct query *query)
 {
-    const bool latest = (query->flags & WIRE_QUERY_DESCENDING) != 0 && query->limit == 1 && query->to == UINT64_MAX;
-    return (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0 &&
-           (latest || query->from == query->to || query->time_from == query->time_to);
+    const bool latest = query->history.descending && query->limit == 1 && query->history.version_to == UINT64_MAX;
+    return !query->by_event_time &&
+           (latest || query->history.version_from == query->history.version_to || query->time_from == query->time_to);
 }
 
 /* Only during a restore is that a renumbered copy, and the restore must see it. */
-static bool asks_for_latest(const struct wire_query *query)
+static bool asks_for_latest(const struct query *query)
 {
-    return query->flags == WIRE_QUERY_DESCENDING && query->limit == 1 && query->to == UINT64_MAX &&
-           query->time_to == UINT64_MAX;
+    return query->history.descending && !query->values && !query->timed && query->limit == 1 &&
+           query->history.version_to == UINT64_MAX && query->time_to == UINT64_MAX;
 }
 
 /* For histories. */
 static bool reading_visit(void *arg, const struct version *version)
 {
     struct page *page = arg;
-    const struct wire_query *query = page->query;
+    const struct query *query = page->query;
     char field[WIRE_STORED_TYPE_BYTES_MAX];
-    bool repeats = false, hidden = (query->flags & WIRE_QUERY_AT) != 0 && version->time > query->at;
-    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0 && version_is_renumbered(version) && !asks_for_latest(query))
+    bool repeats = false, hidden = query->timed && version->time > query->at;
+    if (!query->by_event_time && version_is_renumbered(version) && !asks_for_latest(query))
         return true;
     if (version_is_restated(version) && !asks_for_state(page->query))
         page->status = versions_repeats(page->replica->versions, version, &repeats);
@@ -335,7 +330,7 @@ static bool reading_visit(void *arg, const struct version *version)
         return page->status == SLUICE_OK;
     if (!hidden)
         return page->visit(page, version);
-    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0)
+    if (query->by_event_time)
         return page_hide(page, version);
     const struct version marked = version_marked_superseded(version, field);
     return page->visit(page, &marked);
@@ -347,7 +342,7 @@ static void page_end_round(struct page *page, struct slice key)
 {
     if (page->body.size > 0)
         page->more = true;
-    else if (page->query->offset == 1)
+    else if (page->query->list.skip_rounds == 1)
         page_end_hidden(page, &(struct version){.key = key.data, .key_size = (uint16_t)key.size, .content_type = ""});
     else
         page_rest(page, key);
@@ -381,7 +376,7 @@ static void page_restart(struct page *page)
     page->hidden.size = 0;
 }
 
-static void reply_page(struct page *page, void *link, const struct wire_header *header, const struct wire_query *query,
+static void reply_page(struct page *page, void *link, const struct wire_header *header, const struct query *query,
                        enum sluice_status status, uint32_t tries)
 {
     struct host *host = page->replica->host;
@@ -415,46 +410,46 @@ static void reply_page(struct page *page, void *link, const struct wire_header *
     bytes_free(&page->body);
 }
 
-void pages__serve_list(struct replica *self, void *link, const struct wire_header *header,
-                       const struct wire_query *query, uint32_t tries)
+void pages__serve_list(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                       uint32_t tries)
 {
     char passed[WIRE_KEY_BYTES_MAX];
     struct entry_reader log = {.replica = self};
     struct page page = {.replica = self,
                         .query = query,
-                        .passed = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 || query->offset != 0 ? passed : NULL,
+                        .passed = query->by_event_time || query->list.skip_rounds != 0 ? passed : NULL,
                         .left = query->limit == 0 ? UINT32_MAX : query->limit,
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
-                        .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
+                        .with_values = query->values,
                         .flags = header->flags,
                         .waited = tries > 0,
-                        .replaced_only = query->object_version != 0,
-                        .orders = causes__orders_wanted(query),
-                        .carries = query->length == LIST_CARRIES_READINGS,
-                        .origins = query->kind == LIST_WITH_ORIGINS,
-                        .tags = causes__wanted(query) ? &log : NULL,
+                        .replaced_only = query->list.replaced_by != 0,
+                        .orders = query->list.orders,
+                        .carries = query->list.readings == LIST_CARRIES_READINGS,
+                        .origins = query->list.origins,
+                        .tags = query->list.tags ? &log : NULL,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
     const bool sparse =
-        query->filter_size > 0 || page.replaced_only || (page.tags != NULL && query->epoch <= query->at);
+        query->labels.size > 0 || page.replaced_only || (page.tags != NULL && query->list.tags_from <= query->at);
     page.visit = sparse ? sparse_visit : page_visit;
     struct versions_range range = {
-        .prefix = {wire_query_key(query), query->key_size},
+        .prefix = query->key,
         .except = {WIRE_INTERNAL_PREFIX, page.internal ? 0 : sizeof(WIRE_INTERNAL_PREFIX) - 1},
-        .after = {wire_query_after(query), query->after_size},
-        .at = (query->flags & WIRE_QUERY_AT) ? query->at : UINT64_MAX,
-        .tombstones = (query->flags & WIRE_QUERY_TOMBSTONES) != 0,
+        .after = query->list.after,
+        .at = query->timed ? query->at : UINT64_MAX,
+        .tombstones = query->list.tombstones,
         .values = page.with_values && !sparse,
-        .by_object_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0,
-        .known = query->to,
-        .delayed = query->kind == WIRE_QUERY_KIND_JOIN,
-        .skip_purged = (query->flags & WIRE_QUERY_SKIP_PURGED) != 0,
+        .by_object_time = query->by_event_time,
+        .known = query->known,
+        .delayed = query->joins,
+        .skip_purged = query->skips_purged,
         .skipped = page_skipped,
         .provisional = object_time__reply_flags(self, header, query) == 0 &&
                        (self->machine == NULL || query->at >= machine_restored(self->machine)->cut),
     };
     versions_read_as(self->versions, &versions_patient);
     uint32_t lost_scope = 0;
-    const versions_visit visit = query->length == LIST_LACKING_READINGS ? lacking_visit : current_visit;
+    const versions_visit visit = query->list.readings == LIST_LACKING_READINGS ? lacking_visit : current_visit;
     enum sluice_status status = list_scopes__walk(self, query, &range, visit, &page, &lost_scope);
     if ((status == SLUICE_CORRUPT || page.status == SLUICE_CORRUPT) && range.values) {
         page_restart(&page);
@@ -486,41 +481,41 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
     free(page.rest);
 }
 
-static enum sluice_status walk_history(struct replica *self, const struct wire_query *query, bool values,
+static enum sluice_status walk_history(struct replica *self, const struct query *query, bool values,
                                        versions_visit visit, struct page *page)
 {
     const struct versions_span span = {
-        .version_from = query->from,
-        .version_to = query->to,
+        .version_from = query->history.version_from,
+        .version_to = query->history.version_to,
         .time_from = query->time_from,
         .time_to = query->time_to,
-        .descending = (query->flags & WIRE_QUERY_DESCENDING) != 0,
+        .descending = query->history.descending,
         .values = values,
     };
     page->visit = visit;
-    if (query->flags & WIRE_QUERY_OBJECT_CLOCK)
+    if (query->by_event_time)
         return object_time__history(self, query, values, reading_visit, page);
-    return history__walk(self, (struct slice){wire_query_key(query), query->key_size}, &span, reading_visit, page);
+    return history__walk(self, query->key, &span, reading_visit, page);
 }
 
-void pages__serve_history(struct replica *self, void *link, const struct wire_header *header,
-                          const struct wire_query *query, uint32_t tries)
+void pages__serve_history(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                          uint32_t tries)
 {
     struct page page = {.replica = self,
                         .query = query,
                         .left = query->limit == 0 ? UINT32_MAX : query->limit,
                         .until_ns = host__now(self->host) + HOST__PAGE_NS,
-                        .with_values = (query->flags & WIRE_QUERY_VALUES) != 0,
+                        .with_values = query->values,
                         .flags = header->flags,
                         .waited = tries > 0,
                         .internal = true};
-    struct slice key = {wire_query_key(query), query->key_size};
+    struct slice key = query->key;
     versions_read_as(self->versions, &versions_patient);
     enum sluice_status status = superseded__open(self, query, &page.corrections);
     if (status != SLUICE_OK)
         page.with_values = false; /* no value is to blame */
     else
-        status = (query->flags & WIRE_QUERY_CUT) != 0 || query->filter_size > 0
+        status = query->cut.applies || query->labels.size > 0
                      ? walk_history(self, query, false, sparse_visit, &page)
                      : walk_history(self, query, page.with_values, page_visit, &page);
     if (status == SLUICE_CORRUPT && page.with_values) {
@@ -545,8 +540,8 @@ void pages__serve_history(struct replica *self, void *link, const struct wire_he
         reply_page(&page, link, header, query, status, tries);
 }
 
-void pages__serve_series(struct replica *self, void *link, const struct wire_header *header,
-                         const struct wire_query *query, uint32_t tries)
+void pages__serve_series(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                         uint32_t tries)
 {
     struct series_slice slice = {0};
     versions_read_as(self->versions, &versions_patient);

@@ -20,7 +20,7 @@
 
 struct inquiry {
     struct replica *replica;
-    const struct wire_query *query;
+    const struct query_precedence *query;
     struct slice key;
     uint64_t range_end;
     uint64_t *damaged;
@@ -28,7 +28,7 @@ struct inquiry {
 
 static bool asks(const struct inquiry *self, uint32_t flag)
 {
-    return (self->query->from & flag) != 0;
+    return (self->query->marks & flag) != 0;
 }
 
 /* --- Who wrote a version --- */
@@ -140,7 +140,7 @@ static enum sluice_status find_first_writer(const struct inquiry *self, const st
     if (find_restored_run(version, out))
         return SLUICE_OK;
     const enum sluice_status status =
-        is_copy(version) && self->query->from != 0 ? find_ties(self, version->object_time, &ties) : SLUICE_OK;
+        is_copy(version) && self->query->marks != 0 ? find_ties(self, version->object_time, &ties) : SLUICE_OK;
     *time = version->time;
     if (status != SLUICE_OK)
         return status;
@@ -194,7 +194,7 @@ enum sluice_status precedence__label_origin(struct replica *replica, const struc
 {
     uint64_t damaged = 0;
     const struct inquiry self = {.replica = replica,
-                                 .query = &(struct wire_query){.from = PRECEDENCE_WHOLE},
+                                 .query = &(struct query_precedence){.marks = PRECEDENCE_WHOLE},
                                  .key = {version->key, version->key_size},
                                  .damaged = &damaged};
     struct writer writer = {.kind = WRITER_UNKNOWN};
@@ -242,7 +242,7 @@ static bool follows_range(const struct inquiry *self, const struct version *vers
         return false;
     if (writer->kind == WRITER_RUN)
         return writer->origin.time >
-               (run_origin_in_background(&writer->origin) ? self->range_end : self->query->time_from);
+               (run_origin_in_background(&writer->origin) ? self->range_end : self->query->origin_time);
     if ((writer->tag & ORIGIN_TAG_RUN) != 0)
         return (writer->tag & ORIGIN_TAG_BACKGROUND) == 0;
     return (version->flags & VERSION_TOMBSTONE) == 0;
@@ -253,7 +253,7 @@ static enum sluice_status follows_parking(const struct inquiry *self, const stru
                                           const struct writer *writer, uint64_t time, bool *out)
 {
     uint64_t parked;
-    const enum sluice_status status = causes__parked_at(self->replica->versions, self->query->time_from, &parked);
+    const enum sluice_status status = causes__parked_at(self->replica->versions, self->query->origin_time, &parked);
     *out = time > parked && ((writer->tag & ORIGIN_TAG_RUN) != 0 || (version->flags & VERSION_TOMBSTONE) == 0);
     return status;
 }
@@ -265,31 +265,32 @@ static enum sluice_status follows_parking(const struct inquiry *self, const stru
 static enum sluice_status is_newer(const struct inquiry *self, const struct version *version, struct writer *writer,
                                    bool *out)
 {
-    const struct wire_query *query = self->query;
+    const struct query_precedence *query = self->query;
     uint64_t time;
     *out = false;
     *writer = (struct writer){.kind = WRITER_UNKNOWN};
-    if (version_is_backdated(version) && query->from == 0)
+    if (version_is_backdated(version) && query->marks == 0)
         return SLUICE_OK;
     const enum sluice_status status = find_first_writer(self, version, writer, &time);
     if (asks(self, PRECEDENCE_BUILDS) &&
-        (query->epoch == BUILDS_ON_DATED ? (writer->origin.cycle_hops & RUN_ORIGIN_DATED) != 0 : time > query->epoch))
+        (query->earlier_until == BUILDS_ON_DATED ? (writer->origin.cycle_hops & RUN_ORIGIN_DATED) != 0
+                                                 : time > query->earlier_until))
         return status;
     const bool in_range =
-        query->from == 0 || (asks(self, RUN_ORIGIN_BACKGROUND) && self->range_end != query->time_from);
+        query->marks == 0 || (asks(self, RUN_ORIGIN_BACKGROUND) && self->range_end != query->origin_time);
     const bool batched = asks(self, PRECEDENCE_BATCH) || writer->batched;
     const bool by_result = batched && asks(self, PRECEDENCE_TIMED) && version->object_time != time;
     /* Without an origin and an event time, it may be the result of any event before it, older or newer. */
-    const bool is_open = writer->restored && version->object_time == time && query->time_from < time &&
+    const bool is_open = writer->restored && version->object_time == time && query->origin_time < time &&
                          !asks(self, RUN_ORIGIN_RECOMPUTES);
     if (!asks(self, PRECEDENCE_WHOLE) || writer->patches || writer->kind == WRITER_CLIENT || is_open ||
         (asks(self, PRECEDENCE_BATCH) && !by_result))
         *out = in_range && follows_range(self, version, writer, time);
     else if (writer->kind == WRITER_RUN && !by_result)
-        *out = is_later(writer->origin.object_time, writer->origin.time, query->at, query->time_from);
+        *out = is_later(writer->origin.object_time, writer->origin.time, query->origin_event_time, query->origin_time);
     else
-        *out = version->object_time != WITHDRAWAL_TIME && version->object_time != query->object_version &&
-               is_later(version->object_time, time, query->object_version, query->time_from);
+        *out = version->object_time != WITHDRAWAL_TIME && version->object_time != query->event_time &&
+               is_later(version->object_time, time, query->event_time, query->origin_time);
     const bool may_replay = is_open && asks(self, PRECEDENCE_WHOLE) && asks(self, RUN_ORIGIN_BACKGROUND);
     return status == SLUICE_OK && may_replay && !*out ? follows_parking(self, version, writer, time, out) : status;
 }
@@ -299,11 +300,11 @@ static enum sluice_status is_newer(const struct inquiry *self, const struct vers
 static enum sluice_status evicts_newer(const struct inquiry *self, uint64_t latest, bool *out)
 {
     struct versions *versions = self->replica->versions;
-    const uint64_t limit = self->query->to;
+    const uint64_t limit = self->query->count_limit;
     uint64_t uncounted = 0;
     if (limit == 0)
         return SLUICE_OK;
-    enum sluice_status status = versions_uncounted(versions, self->key, limit, self->query->time_to, &uncounted);
+    enum sluice_status status = versions_uncounted(versions, self->key, limit, self->query->range_end, &uncounted);
     *out = *out || uncounted + 2 > limit;
     for (uint64_t added = latest + 1; added <= latest + 2 && status == SLUICE_OK && !*out; added++) {
         struct version evicted;
@@ -333,8 +334,9 @@ static enum sluice_status find_place(const struct inquiry *self, const struct ve
         return status;
     status = evicts_newer(self, latest, &no_place);
     /* The earlier results are withdrawn, so this one must not be lost. The newer event will run again too. */
-    const bool rebuilds = asks(self, PRECEDENCE_OPEN_ENDED) && self->query->to != 1 &&
-                          (writer.kind == WRITER_RUN ? writer.origin.time : current->time) <= self->query->epoch;
+    const bool rebuilds =
+        asks(self, PRECEDENCE_OPEN_ENDED) && self->query->count_limit != 1 &&
+        (writer.kind == WRITER_RUN ? writer.origin.time : current->time) <= self->query->earlier_until;
     out->verdict = !no_place ? PRECEDENCE_BACKDATED : rebuilds ? PRECEDENCE_CURRENT : PRECEDENCE_NONE;
     return status;
 }
@@ -346,33 +348,33 @@ static enum sluice_status find_replaced(const struct inquiry *self, struct wire_
     struct ties ties;
     struct writer writer;
     uint64_t time;
-    enum sluice_status status = find_ties(self, self->query->object_version, &ties);
+    enum sluice_status status = find_ties(self, self->query->event_time, &ties);
     out->replaces = ties.count == 1;
-    if (status != SLUICE_OK || ties.count == 0 || self->query->epoch == 0)
+    if (status != SLUICE_OK || ties.count == 0 || self->query->earlier_until == 0)
         return status;
     status = find_writer_of(self, ties.newest, &writer, &time);
-    out->replaces = status == SLUICE_OK &&
-                    (time <= self->query->epoch || (run_origin_marks(&writer.origin) & RUN_ORIGIN_RECOMPUTES) == 0);
+    out->replaces = status == SLUICE_OK && (time <= self->query->earlier_until ||
+                                            (run_origin_marks(&writer.origin) & RUN_ORIGIN_RECOMPUTES) == 0);
     return status;
 }
 
 /* A restored cluster map has no backfills, so the sender gives its origin's time as the end of the range. */
 static enum sluice_status find_range_end(struct inquiry *self)
 {
-    const struct wire_query *query = self->query;
+    const struct query_precedence *query = self->query;
     uint64_t listed = UINT64_MAX;
-    const enum sluice_status status = query->time_to == query->time_from
-                                          ? causes__backfill_end(self->replica->versions, query->time_from, &listed)
+    const enum sluice_status status = query->range_end == query->origin_time
+                                          ? causes__backfill_end(self->replica->versions, query->origin_time, &listed)
                                           : SLUICE_OK;
-    self->range_end = listed != UINT64_MAX ? listed : query->time_to;
+    self->range_end = listed != UINT64_MAX ? listed : query->range_end;
     return status;
 }
 
-enum sluice_status precedence__find(struct replica *replica, const struct wire_query *query,
-                                    struct wire_precedence *out, uint64_t *damaged)
+enum sluice_status precedence__find(struct replica *replica, const struct query *query, struct wire_precedence *out,
+                                    uint64_t *damaged)
 {
-    struct inquiry self = {
-        .replica = replica, .query = query, .key = {wire_query_key(query), query->key_size}, .damaged = damaged};
+    const struct query_precedence *asked = &query->precedence;
+    struct inquiry self = {.replica = replica, .query = asked, .key = query->key, .damaged = damaged};
     struct version current;
     *out = (struct wire_precedence){.guard = 1, .verdict = PRECEDENCE_CURRENT};
     enum sluice_status status = versions_latest(replica->versions, self.key, false, &current);
@@ -385,11 +387,11 @@ enum sluice_status precedence__find(struct replica *replica, const struct wire_q
         return status;
     AUDIT(current.version <= latest && current.revision < out->guard);
     status = find_range_end(&self);
-    if (status == SLUICE_OK && (query->from == 0 || asks(&self, RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_DATED)))
+    if (status == SLUICE_OK && (asked->marks == 0 || asks(&self, RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_DATED)))
         status = find_place(&self, &current, latest, out);
-    const bool hits_current = out->verdict != PRECEDENCE_CURRENT && current.object_time == query->object_version;
+    const bool hits_current = out->verdict != PRECEDENCE_CURRENT && current.object_time == asked->event_time;
     version_release(&current);
-    if (status != SLUICE_OK || !asks(&self, RUN_ORIGIN_REPLACES) || (hits_current && query->epoch == 0))
+    if (status != SLUICE_OK || !asks(&self, RUN_ORIGIN_REPLACES) || (hits_current && asked->earlier_until == 0))
         return status;
     status = find_replaced(&self, out);
     if (hits_current && out->replaces) /* only a new current value may replace the current one */

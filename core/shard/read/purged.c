@@ -38,17 +38,17 @@ bool purged__after_time(const struct host__reader *reader)
     return false;
 }
 
-uint64_t purged__from_range(const struct replica *replica, const struct wire_query *query)
+uint64_t purged__from_range(const struct replica *replica, const struct query *query)
 {
-    if ((query->flags & WIRE_QUERY_SKIP_PURGED_LATER) != 0)
+    if (query->range.skips_purged_later)
         return 0;
     for (const struct floor *floor = floors_newest(replica->versions);
          floor != NULL && floor->mark.time >= query->time_from; floor = floor->older) {
         /* A purge after the range's end may have come between two of its pages, and left a part of the key. */
-        if ((query->flags & WIRE_QUERY_SKIP_PURGED) != 0 && floor->mark.time <= query->time_to)
+        if (query->skips_purged && floor->mark.time <= query->time_to)
             break;
-        if (query->time_to >= floor->mark.from_time && floor->key.size >= query->key_size &&
-            memcmp(floor->key.data, wire_query_key(query), query->key_size) == 0)
+        if (query->time_to >= floor->mark.from_time && floor->key.size >= query->key.size &&
+            memcmp(floor->key.data, query->key.data, query->key.size) == 0)
             return floor->mark.time;
     }
     return 0;

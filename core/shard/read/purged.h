@@ -3,13 +3,14 @@
 #define SHARD_PURGED_H
 
 #include "core/shard/host__.h"
+#include "protocol/query/query.h"
 
 /* Has a purge removed an event that this watch has yet to get? */
 bool purged__from_watch(struct host__reader *reader);
 /* The same for a watch that is about to start after reader->after_time, and has no position yet. */
 bool purged__after_time(const struct host__reader *reader);
 /* The time of the latest purge that leaves this range incomplete; 0: none does. */
-uint64_t purged__from_range(const struct replica *replica, const struct wire_query *query);
+uint64_t purged__from_range(const struct replica *replica, const struct query *query);
 /* Does this time precede a purge of the key whose start is unknown? Only reads of that one key assume the worst. */
 bool purged__may_cover(const struct replica *replica, struct slice key, uint64_t time);
 

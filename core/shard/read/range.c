@@ -24,7 +24,6 @@
 #include "core/versions/readings/order.h"
 #include "core/versions/step.h"
 #include "protocol/lambda/result_origin.h"
-#include "protocol/map/shared_pools.h"
 #include "protocol/range_filter.h"
 #include "protocol/stored_type.h"
 
@@ -34,7 +33,7 @@
 
 struct range {
     struct replica *replica;
-    const struct wire_query *query;
+    const struct query *query;
     struct range_filter filter;
     struct entry_reader log;
     struct range_walk *walk; /* NULL: none */
@@ -48,7 +47,7 @@ struct range {
     size_t head;         /* bytes of the body that report a gap */
     uint64_t held_until; /* a backup leaves out the versions up to this time that only other holds keep */
     bool internal, values, restored, unordered;
-    bool untagged;              /* see CUT_NEEDS_TAGS */
+    bool untagged;              /* see query_range.needs_tags */
     bool prepared;              /* the index walk has done work that the next page need not repeat */
     bool full, end;             /* the page; the run, within the times that were asked for */
     uint64_t corrupt;           /* the revision whose repair it waits for */
@@ -100,14 +99,19 @@ static bool is_stray(const struct range *self, const struct version *version, bo
     return stray;
 }
 
+static bool is_backup(const struct query *query)
+{
+    return query->skips_purged && !query->range.skips_purged_later;
+}
+
 /* Backups and mirrors need every version as it is stored. Programs and earlier gateways make an incremental backup with
  * a plain range over the values of all keys. */
 static bool copies(const struct range *self)
 {
-    const struct wire_query *query = self->query;
-    const bool incremental = query->key_size == 0 && query->filter_size == 0 && query->after_size == 0 &&
-                             self->values && (query->flags & WIRE_QUERY_CUT) == 0;
-    return incremental || query->object_version != 0 || (query->flags & WIRE_QUERY_SKIP_PURGED) != 0;
+    const struct query *query = self->query;
+    const bool incremental = query->key.size == 0 && query->labels.size == 0 && range_filter_is_empty(&self->filter) &&
+                             self->values && !query->cut.applies;
+    return incremental || query->range.with_held || query->skips_purged;
 }
 
 static enum sluice_status check_repeated(const struct range *self, const struct version *version, bool *out)
@@ -124,7 +128,7 @@ static enum sluice_status find_order(const struct range *self, const struct vers
     struct version previous;
     bool is_first = false;
     *out = ORDER_UNKNOWN;
-    if (!causes__orders_wanted(self->query))
+    if (self->query->range.detail == RANGE_PLAIN)
         return SLUICE_OK;
     if ((version->flags & VERSION_OBJECT_TIME) != 0 && !version_is_in_order(version->flags) && version->version > 1 &&
         version->time <=
@@ -165,7 +169,7 @@ static enum sluice_status take_version(struct range *self, const struct version 
     if (superseded) {
         marked = version_marked_superseded(version, field);
         version = &marked;
-        if (!stored_type_matches(self->query, marked.content_type, marked.content_type_size))
+        if (!query_labels_match(self->query, marked.content_type, marked.content_type_size))
             return SLUICE_OK;
     }
     uint32_t order;
@@ -175,17 +179,17 @@ static enum sluice_status take_version(struct range *self, const struct version 
         return SLUICE_AGAIN;
     if (status != SLUICE_OK)
         return status;
-    if (stray && (!held || self->query->object_version == 0))
+    if (stray && (!held || !self->query->range.with_held))
         return SLUICE_OK;
-    if (causes__wanted(self->query) && self->query->epoch == RANGE_WITH_ORIGINS && self->values) {
+    if (self->query->range.detail == RANGE_ORIGINS && self->values) {
         marked = *version;
         version = &marked;
         status = label_origin(self, &marked, field);
         if (status != SLUICE_OK)
             return status;
     }
-    if ((version->flags & VERSION_TOMBSTONE) != 0 && causes__orders_wanted(self->query) &&
-        (self->query->epoch == RANGE_WITH_ORIGINS || self->query->epoch == ORDER_WITHOUT_TAGS)) {
+    if ((version->flags & VERSION_TOMBSTONE) != 0 &&
+        (self->query->range.detail == RANGE_ORIGINS || self->query->range.detail == RANGE_ORDERS)) {
         marked = purged__marked(self->replica, version, purge_field);
         version = &marked;
         if (versions_deferred(self->replica->versions))
@@ -205,15 +209,15 @@ static enum sluice_status take_version(struct range *self, const struct version 
     if (status != SLUICE_OK)
         return status;
     struct wire_record *record = (struct wire_record *)(void *)(self->body.data + at);
-    if (causes__orders_wanted(self->query))
+    if (self->query->range.detail >= RANGE_ORDERS)
         record->epoch = order_tag(order);
-    if (causes__wanted(self->query))
+    if (self->query->range.detail >= RANGE_TAGS)
         record->epoch |= causes__tag(self->replica->group, self->log.command, &self->log.view, version);
     if (!ordered)
         record->flags |= WIRE_RECORD_UNORDERED;
     if (held)
         record->flags |= WIRE_RECORD_HELD;
-    if (self->query->object_version != 0 && (version->flags & VERSION_DELAYED) == VERSION_DELAYED)
+    if (self->query->range.with_held && (version->flags & VERSION_DELAYED) == VERSION_DELAYED)
         record->flags |= WIRE_RECORD_DELAYED;
     return SLUICE_OK;
 }
@@ -223,8 +227,7 @@ static enum sluice_status take_state(struct range *self, const struct version *v
 {
     struct versions *versions = self->replica->versions;
     struct version current;
-    const uint32_t kind = self->query->flags & (WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_SKIP_PURGED_LATER | WIRE_QUERY_CUT);
-    const bool backs_up = self->query->object_version != 0 || kind == WIRE_QUERY_SKIP_PURGED;
+    const bool backs_up = self->query->range.with_held || (is_backup(self->query) && !self->query->cut.applies);
     if (!backs_up || !version_is_backdated(version) || version->time > versions_cutoffs(versions, UINT64_MAX).time ||
         !gaps__only_held(versions, version))
         return take_version(self, version, number, ordered);
@@ -286,7 +289,7 @@ static enum sluice_status take_entry(struct range *self)
         if (!range_walks__wants_key(self->query, self->internal,
                                     (struct slice){view->key, view->operation->key_size}) ||
             !check_time(self, time, in_order(self)) ||
-            !stored_type_matches(self->query, view->content_type, view->operation->content_type_size))
+            !query_labels_match(self->query, view->content_type, view->operation->content_type_size))
             continue;
         struct version version;
         bool seen;
@@ -313,9 +316,10 @@ static enum sluice_status take_entry(struct range *self)
 static enum sluice_status take_indexed(struct range *self, const struct version *version)
 {
     const bool in_cut = self->restored && version->time <= machine_restored(self->replica->machine)->cut;
-    const bool by_origin = (self->query->flags & WIRE_QUERY_CUT) != 0 && version->time > self->query->offset;
-    enum sluice_status status =
-        in_cut || by_origin || causes__wanted(self->query) ? entry_reader__find(&self->log, version) : SLUICE_OK;
+    const bool by_origin = self->query->cut.applies && version->time > self->query->cut.time;
+    enum sluice_status status = in_cut || by_origin || self->query->range.detail >= RANGE_TAGS
+                                    ? entry_reader__find(&self->log, version)
+                                    : SLUICE_OK;
     self->corrupt = self->log.corrupt;
     if (status != SLUICE_OK)
         return status;
@@ -407,11 +411,12 @@ static enum sluice_status find_start(struct range *self)
 
 static enum sluice_status begin(struct range *self, uint64_t *last)
 {
-    const struct wire_query *query = self->query;
+    const struct query *query = self->query;
     const struct machine_restored *restored = machine_restored(self->replica->machine);
     *last = self->restored ? restored->last : versions_applied(self->replica->versions, NULL);
     if (self->unordered && restored->last == 0 && restored->cut != 0) {
-        enum sluice_status status = versions_revision_after(self->replica->versions, query->offset, last);
+        enum sluice_status status =
+            versions_revision_after(self->replica->versions, query->range.unordered_until, last);
         if (status != SLUICE_OK)
             return status;
         --*last;
@@ -419,9 +424,9 @@ static enum sluice_status begin(struct range *self, uint64_t *last)
     if (self->restored && restored->cut != 0 && range_filter_is_exact(&self->filter))
         *last = versions_applied(self->replica->versions, NULL);
     self->walk = range_walks__find(self->replica, query, self->internal);
-    self->next = query->from;
-    self->skip = query->from == 0 ? 0 : query->operation;
-    const enum sluice_status status = query->from == 0 ? find_start(self) : SLUICE_OK;
+    self->next = query->range.revision;
+    self->skip = query->range.revision == 0 ? 0 : query->range.operation;
+    const enum sluice_status status = query->range.revision == 0 ? find_start(self) : SLUICE_OK;
     if (status == SLUICE_OK && self->walk == NULL && self->next <= *last && !versions_deferred(self->replica->versions))
         self->walk = range_walks__start(self->replica, query, self->internal, self->next);
     return status;
@@ -479,8 +484,8 @@ static enum sluice_status step_in_log(struct range *self, uint64_t last, uint64_
  * its first entry would thus be requested for ever. */
 static bool may_stop(const struct range *self)
 {
-    return self->next > self->query->from || self->body.size > self->head ||
-           (self->prepared && self->query->operation == 0);
+    return self->next > self->query->range.revision || self->body.size > self->head ||
+           (self->prepared && self->query->range.operation == 0);
 }
 
 /* Reads on from self->next. CORRUPT: the entry there is damaged. */
@@ -524,7 +529,7 @@ static enum sluice_status restored_whole_after(struct range *self, uint64_t cuto
 {
     uint64_t oldest = 0;
     /* A backup lists the objects where its history begins, which is impossible before the cutoff. */
-    if ((self->query->flags & WIRE_QUERY_SKIP_PURGED) != 0 && *whole != 0 && *whole < cutoff)
+    if (self->query->skips_purged && *whole != 0 && *whole < cutoff)
         *whole = cutoff;
     self->next = machine_restored(self->replica->machine)->first;
     if (self->next == 0 || cutoff <= *whole || cutoff < self->query->time_from)
@@ -545,10 +550,9 @@ static enum sluice_status restored_whole_after(struct range *self, uint64_t cuto
 /* What retention, or a restore of less than the whole history, has taken from the range in a set of scopes. */
 static enum sluice_status find_gap(struct range *self, uint64_t wanted, struct gap *out)
 {
-    const struct wire_query *query = self->query;
+    const struct query *query = self->query;
     const struct machine_restored *restored = machine_restored(self->replica->machine);
-    const struct gap_scope scope = {
-        .prefix = {wire_query_key(query), query->key_size}, .time = query->time_from, .ignored = ~wanted};
+    const struct gap_scope scope = {.prefix = query->key, .time = query->time_from, .ignored = ~wanted};
     const uint64_t scopes = versions_scopes_under(self->replica->versions, scope.prefix) & wanted;
     const struct scope_cutoffs cutoffs = versions_cutoffs(self->replica->versions, scopes);
     const uint64_t cut = machine_restored_cut(self->replica->machine, scopes);
@@ -566,9 +570,9 @@ static enum sluice_status find_gap(struct range *self, uint64_t wanted, struct g
 /* The scopes whose gaps get records of their own. */
 static uint64_t named_scopes(const struct range *self)
 {
-    const struct wire_query *query = self->query;
-    const struct slice prefix = {wire_query_key(query), query->key_size};
-    if ((query->flags & WIRE_QUERY_RETAINED) == 0 || query->length != SHARED_RANGE_NAMES)
+    const struct query *query = self->query;
+    const struct slice prefix = query->key;
+    if (!query->with_gaps || !query->range.names_shared)
         return 0;
     return versions_scopes_under(self->replica->versions, prefix) & ~scope_bit(0);
 }
@@ -591,16 +595,14 @@ static enum sluice_status report_shared_gaps(struct range *self)
 /* Begins the page of a range that continues past gaps. */
 static enum sluice_status report_gap(struct range *self, struct gap gap, uint64_t purged)
 {
-    const struct wire_query *query = self->query;
-    const bool backup =
-        (query->flags & (WIRE_QUERY_SKIP_PURGED | WIRE_QUERY_SKIP_PURGED_LATER)) == WIRE_QUERY_SKIP_PURGED;
+    const struct query *query = self->query;
     uint64_t map_epoch, began = machine_began(self->replica->machine);
     const struct versions_retention state = machine_retention(self->replica->machine, &map_epoch);
     gap.flags |= WIRE_GAP_UNHELD;
     for (uint32_t i = 0; i < state.hold_count; i++) {
         if (state.holds[i] == query->time_to && began <= query->time_to)
             gap.flags &= ~WIRE_GAP_UNHELD;
-        else if (backup && state.holds[i] < MIN(query->time_to, gap.until))
+        else if (is_backup(query) && state.holds[i] < MIN(query->time_to, gap.until))
             self->held_until = state.holds[i];
     }
     if (query->time_from < began)
@@ -615,19 +617,19 @@ static enum sluice_status report_gap(struct range *self, struct gap gap, uint64_
 }
 
 enum sluice_status range__serve(struct replica *self, void *link, const struct wire_header *header,
-                                const struct wire_query *query, uint64_t *corrupt)
+                                const struct query *query, uint64_t *corrupt)
 {
     struct range range = {.replica = self,
                           .query = query,
-                          .filter = range_filter_of(query),
+                          .filter = query->range.filter,
                           .log.replica = self,
                           .left = query->limit == 0 ? UINT32_MAX : query->limit,
                           .internal = (header->flags & WIRE_FLAG_ADMIN) != 0,
-                          .values = (query->flags & WIRE_QUERY_VALUES) != 0,
+                          .values = query->values,
                           .flags = header->flags,
-                          .unordered = (query->flags & WIRE_QUERY_UNORDERED) != 0,
-                          .restored = (query->flags & WIRE_QUERY_RESTORED) != 0};
-    const bool retained = (query->flags & WIRE_QUERY_RETAINED) != 0;
+                          .unordered = query->range.unordered,
+                          .restored = query->range.restored};
+    const bool retained = query->with_gaps;
     uint64_t last = 0;
     struct gap gap = {0};
     enum sluice_status status = find_gap(&range, ~named_scopes(&range), &gap);
@@ -641,7 +643,7 @@ enum sluice_status range__serve(struct replica *self, void *link, const struct w
         return SLUICE_OK;
     }
     uint64_t purged = purged__from_range(self, query);
-    if (purged != 0 && (!retained || (query->flags & WIRE_QUERY_SKIP_PURGED) != 0)) {
+    if (purged != 0 && (!retained || query->skips_purged)) {
         static const char text[] = "a purge has removed versions from this part of the history; begin after the purge, "
                                    "or choose a prefix without that key";
         reply(&range, link, header, SLUICE_GONE, purged, text, sizeof(text) - 1);

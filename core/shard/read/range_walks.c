@@ -6,23 +6,20 @@
 #include "core/base/panic.h"
 #include "core/shard/machine/machine_timing.h"
 #include "core/versions/step.h"
-#include "protocol/range_filter.h"
-#include "protocol/stored_type.h"
 
-#define WALKS_MAX       16u
-#define IDLE_NS         (5 * NS_PER_S)
-#define DISPLACED_NS    (50 * NS_PER_MS) /* a walk that is idle for so long makes way for a new one */
-#define SHORT_LOG       4096u            /* entries in memory */
-#define SHORT_BOUNDED   16u              /* the same with bounds of event time */
-#define SELECTING_FLAGS (WIRE_QUERY_VALUES | WIRE_QUERY_RESTORED)
+#define WALKS_MAX     16u
+#define IDLE_NS       (5 * NS_PER_S)
+#define DISPLACED_NS  (50 * NS_PER_MS) /* a walk that is idle for so long makes way for a new one */
+#define SHORT_LOG     4096u            /* entries in memory */
+#define SHORT_BOUNDED 16u              /* the same with bounds of event time */
 
-bool range_walks__wants_key(const struct wire_query *query, bool internal, struct slice key)
+bool range_walks__wants_key(const struct query *query, bool internal, struct slice key)
 {
-    const struct range_filter filter = range_filter_of(query);
+    const struct range_filter filter = query->range.filter;
     if (!internal && wire_key_internal(key.data, key.size))
         return false;
-    return (range_filter_is_exact(&filter) ? key.size == query->key_size : key.size >= query->key_size) &&
-           memcmp(key.data, wire_query_key(query), query->key_size) == 0;
+    return (range_filter_is_exact(&filter) ? key.size == query->key.size : key.size >= query->key.size) &&
+           memcmp(key.data, query->key.data, query->key.size) == 0;
 }
 
 static bool wants_key(void *arg, struct slice key)
@@ -34,20 +31,25 @@ static bool wants_key(void *arg, struct slice key)
 static bool wants(void *arg, const struct version *version)
 {
     const struct range_walk *self = arg;
-    return ((version->flags & VERSION_RESTORED) != 0) == ((self->query.flags & WIRE_QUERY_RESTORED) != 0) &&
-           stored_type_matches(&self->query, version->content_type, version->content_type_size);
+    return ((version->flags & VERSION_RESTORED) != 0) == (self->query.range.restored) &&
+           query_labels_match(&self->query, version->content_type, version->content_type_size);
 }
 
-static bool selects_the_same(const struct wire_query *a, const struct wire_query *b)
+static bool is_same_text(struct slice a, struct slice b)
 {
-    return ((a->flags ^ b->flags) & SELECTING_FLAGS) == 0 && a->key_size == b->key_size &&
-           a->filter_size == b->filter_size && a->after_size == b->after_size &&
-           memcmp(wire_query_key(a), wire_query_key(b), wire_query_bytes(a) - sizeof(*a)) == 0;
+    return a.size == b.size && memcmp(a.data, b.data, a.size) == 0;
 }
 
-struct range_walk *range_walks__find(struct replica *replica, const struct wire_query *query, bool internal)
+static bool selects_the_same(const struct query *a, const struct query *b)
 {
-    const struct walk_place from = {query->from, query->operation, query->time_from};
+    return a->values == b->values && a->range.restored == b->range.restored && is_same_text(a->key, b->key) &&
+           is_same_text(a->labels, b->labels) &&
+           memcmp(&a->range.filter, &b->range.filter, sizeof(a->range.filter)) == 0;
+}
+
+struct range_walk *range_walks__find(struct replica *replica, const struct query *query, bool internal)
+{
+    const struct walk_place from = {query->range.revision, query->range.operation, query->time_from};
     struct range_walk *best = NULL;
     for (struct range_walk *walk = replica->range_walks; walk != NULL; walk = walk->next)
         if (walk->internal == internal && selects_the_same(&walk->query, query) && from.time >= walk->query.time_from &&
@@ -98,9 +100,9 @@ static uint64_t log_begins(struct versions *versions)
 
 static struct walk_options options_of(struct replica *replica, struct range_walk *walk)
 {
-    const struct wire_query *query = &walk->query;
-    const struct range_filter filter = range_filter_of(query);
-    const bool restored = (query->flags & WIRE_QUERY_RESTORED) != 0;
+    const struct query *query = &walk->query;
+    const struct range_filter filter = query->range.filter;
+    const bool restored = query->range.restored;
     const uint64_t begins =
         !restored && machine_restored(replica->machine)->first != 0 ? log_begins(replica->versions) : 0;
     /* A client starts each of its own pages by time, so it goes back by at most one page and one entry. */
@@ -110,7 +112,7 @@ static struct walk_options options_of(struct replica *replica, struct range_walk
                                      filter.object_to == 0 && filter.object_from != 0 ? UINT64_MAX : filter.object_to,
                                  .late = restored || machine_may_have_late(replica->machine),
                                  .exact = range_filter_is_exact(&filter),
-                                 .values = (query->flags & WIRE_QUERY_VALUES) != 0,
+                                 .values = query->values,
                                  .rewind_max = RANGE_WALK_STEPS_MAX + WIRE_OPERATIONS_MAX,
                                  .budget = &replica->host->walk_budget,
                                  .wants_key = wants_key,
@@ -118,24 +120,23 @@ static struct walk_options options_of(struct replica *replica, struct range_walk
                                  .arg = walk};
 }
 
-struct range_walk *range_walks__start(struct replica *replica, const struct wire_query *query, bool internal,
+struct range_walk *range_walks__start(struct replica *replica, const struct query *query, bool internal,
                                       uint64_t revision)
 {
-    const struct range_filter filter = range_filter_of(query);
+    const struct range_filter filter = query->range.filter;
     const uint32_t most = range_filter_is_bounded(&filter) ? SHORT_BOUNDED : SHORT_LOG;
     if (!versions_on_disk_only(replica->versions, revision) &&
         revision + MIN(most, replica->host->options.scan_keys_max) > versions_applied(replica->versions, NULL))
         return NULL;
-    struct range_walk *self =
-        make_room(replica) ? malloc(offsetof(struct range_walk, query) + wire_query_bytes(query)) : NULL;
+    struct range_walk *self = make_room(replica) ? malloc(sizeof(*self) + query_texts_size(query)) : NULL;
     if (self == NULL)
         return NULL;
     *self = (struct range_walk){.next = replica->range_walks,
-                                .first = query->from == 0 && (query->flags & WIRE_QUERY_RESTORED) == 0 ? revision : 1,
+                                .first = query->range.revision == 0 && !query->range.restored ? revision : 1,
                                 .reached = query->time_from,
                                 .used_ns = host__turn(replica->host),
                                 .internal = internal};
-    memcpy((char *)self + offsetof(struct range_walk, query), query, wire_query_bytes(query));
+    self->query = query_copy(query, self->texts);
     (void)versions_applied(replica->versions, &self->end_time);
     const struct walk_options options = options_of(replica, self);
     self->index = versions_deferred(replica->versions) ? NULL : index_walk_create(replica->versions, &options);
@@ -143,7 +144,7 @@ struct range_walk *range_walks__start(struct replica *replica, const struct wire
         free(self);
         return NULL;
     }
-    index_walk_add_prefix(self->index, (struct slice){wire_query_key(query), query->key_size});
+    index_walk_add_prefix(self->index, query->key);
     replica->range_walks = self;
     return self;
 }

@@ -8,6 +8,7 @@
 
 #include "core/shard/host__.h"
 #include "core/versions/walk/walk.h"
+#include "protocol/query/query.h"
 
 #define RANGE_WALK_STEPS_MAX 2048u /* of one page */
 
@@ -19,15 +20,16 @@ struct range_walk {
     uint64_t end_time; /* of the last entry that the walk covers */
     uint64_t used_ns;
     bool internal;
-    struct wire_query query; /* of its first page; the query's texts follow */
+    struct query query; /* of its first page */
+    char texts[];       /* of the query */
 };
 
 /* May the range have versions of this key? `internal`: it may have the store's own. */
-bool range_walks__wants_key(const struct wire_query *query, bool internal, struct slice key);
+bool range_walks__wants_key(const struct query *query, bool internal, struct slice key);
 /* A walk that is at or near the start of this page, or NULL. */
-struct range_walk *range_walks__find(struct replica *replica, const struct wire_query *query, bool internal);
+struct range_walk *range_walks__find(struct replica *replica, const struct query *query, bool internal);
 /* In a step, for a page that starts at `revision`. NULL: read the log. */
-struct range_walk *range_walks__start(struct replica *replica, const struct wire_query *query, bool internal,
+struct range_walk *range_walks__start(struct replica *replica, const struct query *query, bool internal,
                                       uint64_t revision);
 /* Drops the walks that are idle at this time; UINT64_MAX: all. */
 void range_walks__expire(struct replica *replica, uint64_t now);

@@ -14,7 +14,6 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/order.h"
-#include "protocol/lambda/author.h"
 #include "protocol/lambda/waiting.h"
 #include "protocol/progress.h"
 #include "protocol/retained.h"
@@ -27,8 +26,8 @@
 
 /* One record with its value, or with the part of it that was asked for; the value goes out of the entry's own buffer.
  */
-static void reply_version(struct replica *self, void *link, const struct wire_header *header,
-                          const struct wire_query *query, const struct version *version)
+static void reply_version(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                          const struct version *version)
 {
     struct wire_record record;
     uint32_t offset = 0, carried = 0;
@@ -37,24 +36,24 @@ static void reply_version(struct replica *self, void *link, const struct wire_he
     if (version->flags & VERSION_TOMBSTONE) {
         status = SLUICE_DELETED;
         flags |= WIRE_FLAG_RECORD;
-    } else if (!(query->flags & WIRE_QUERY_NO_VALUE)) {
+    } else if (query->values) {
         if (version->value_size == 0 && large_find(version->content_type, version->content_type_size) != NULL) {
             status = SLUICE_TOO_LARGE;
             flags |= WIRE_FLAG_RECORD;
-        } else if (query->offset > 0 && query->offset >= version->value_size) {
+        } else if (query->get.offset > 0 && query->get.offset >= version->value_size) {
             status = SLUICE_RANGE;
             flags |= WIRE_FLAG_RECORD;
         } else {
-            offset = (uint32_t)query->offset;
+            offset = (uint32_t)query->get.offset;
             uint64_t rest = version->value_size - offset;
-            carried = (uint32_t)(query->length < rest ? query->length : rest);
+            carried = (uint32_t)(query->get.length < rest ? query->get.length : rest);
         }
     }
     char scratch[WIRE_STORED_TYPE_BYTES_MAX];
     size_t type_size = version->content_type_size;
     const char *type = stored_type_shown(version->content_type, &type_size, header->flags, scratch);
     serve__record(self, version, type_size, carried, &record);
-    if (query->flags & WIRE_QUERY_NO_VALUE)
+    if (!query->values)
         record.flags &= (uint16_t)~WIRE_RECORD_VALUE;
     size_t plain = sizeof(record) + record.key_size + record.content_type_size + carried;
     const struct wire_header reply = serve__header(self->host, header->request_id, self->group, status, flags, plain);
@@ -66,13 +65,13 @@ static void reply_version(struct replica *self, void *link, const struct wire_he
 }
 
 /* Does the answer wait for a platform time to be closed, and for which? */
-static bool timed_read(struct replica *self, const struct wire_header *header, const struct wire_query *query,
+static bool timed_read(struct replica *self, const struct wire_header *header, const struct query *query,
                        uint64_t *time)
 {
-    if (query != NULL && (query->flags & WIRE_QUERY_OBJECT_CLOCK))
+    if (query->by_event_time)
         return object_time__waits(self, header, query, time);
-    *time = query == NULL ? 0 : query->at;
-    return query != NULL && (query->flags & WIRE_QUERY_AT) != 0;
+    *time = query->at;
+    return query->timed;
 }
 
 /* Is everything here that the client has heard of? */
@@ -89,16 +88,16 @@ static bool knows_past(struct replica *self, const struct wire_header *header, u
 }
 
 /* Must a read that waits know that this replica still leads? */
-static bool needs_lead(struct replica *self, const struct wire_header *header, const struct wire_query *query)
+static bool needs_lead(struct replica *self, const struct wire_header *header, const struct query *query)
 {
     uint64_t time;
     return !timed_read(self, header, query, &time) || !knows_past(self, header, time);
 }
 
 static struct host__waiting *wait_for_it(struct replica *self, void *link, const struct wire_header *header,
-                                         const void *body)
+                                         const struct query *query)
 {
-    size_t size = sizeof(struct host__waiting) + header->body_size;
+    size_t size = sizeof(struct host__waiting) + query_texts_size(query);
     if (self->waiting_count >= self->host->options.requests_max || !host__load_room(self, size)) {
         self->host->figures.refused_busy++;
         serve__text(self->host, link, header, SLUICE_BUSY,
@@ -119,10 +118,8 @@ static struct host__waiting *wait_for_it(struct replica *self, void *link, const
     waiting->link = link;
     waiting->header = *header;
     waiting->deadline_ns = host__now(self->host) + timeout_ms * NS_PER_MS;
-    waiting->body_size = header->body_size;
-    waiting->asks = needs_lead(self, header, header->type == WIRE_TIME ? NULL : body);
-    if (header->body_size > 0)
-        memcpy(waiting->body, body, header->body_size);
+    waiting->asks = needs_lead(self, header, query);
+    waiting->query = query_copy(query, waiting->texts);
     *self->waiting_tail = waiting;
     self->waiting_tail = &waiting->next;
     self->waiting_count++;
@@ -133,7 +130,7 @@ static struct host__waiting *wait_for_it(struct replica *self, void *link, const
 }
 
 bool read__wait_for_repair(struct replica *self, void *link, const struct wire_header *header,
-                           const struct wire_query *query, uint64_t revision, uint32_t tries)
+                           const struct query *query, uint64_t revision, uint32_t tries)
 {
     if (tries >= REPAIR_TRIES || !repair__want(self, revision))
         return false;
@@ -159,7 +156,7 @@ static bool anybody_else(const struct replica *self)
     return false;
 }
 
-void read__leave_it(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query,
+void read__leave_it(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
                     bool found)
 {
     struct host *host = self->host;
@@ -189,8 +186,8 @@ static void resume_next_round(struct replica *self, struct host__waiting *waitin
     self->host->next_tick_ns = 0;
 }
 
-void read__wait_for_value(struct replica *self, void *link, const struct wire_header *header,
-                          const struct wire_query *query, uint32_t tries)
+void read__wait_for_value(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                          uint32_t tries)
 {
     struct versions_fetch *fetch = versions_awaited(self->versions);
     struct host__waiting *waiting = wait_for_it(self, link, header, query);
@@ -204,38 +201,35 @@ void read__wait_for_value(struct replica *self, void *link, const struct wire_he
         resume_next_round(self, waiting, tries);
 }
 
-void read__yield(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *rest,
+void read__yield(struct replica *self, void *link, const struct wire_header *header, const struct query *rest,
                  enum sluice_status status, uint32_t tries)
 {
-    struct wire_header resumed = *header;
-    resumed.body_size = (uint32_t)wire_query_bytes(rest);
     if (status == SLUICE_AGAIN) {
-        read__wait_for_value(self, link, &resumed, rest, tries);
+        read__wait_for_value(self, link, header, rest, tries);
         return;
     }
-    struct host__waiting *waiting = wait_for_it(self, link, &resumed, rest);
+    struct host__waiting *waiting = wait_for_it(self, link, header, rest);
     if (waiting != NULL)
         resume_next_round(self, waiting, tries);
 }
 
-uint64_t read__restored_cut(const struct replica *self, const struct wire_query *query, uint64_t scopes)
+uint64_t read__restored_cut(const struct replica *self, const struct query *query, uint64_t scopes)
 {
     const uint64_t cut = machine_restored_cut(self->machine, scopes);
-    const bool keys_tell = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 && query->to >= cut;
+    const bool keys_tell = query->by_event_time && query->known >= cut;
     return keys_tell && machine_restored_all_keys(self->machine, cut) ? 0 : cut;
 }
 
-bool read__before_restored(const struct replica *self, const struct wire_query *query)
+bool read__before_restored(const struct replica *self, const struct query *query)
 {
-    const struct slice key = {wire_query_key(query), query->key_size};
-    return (query->flags & WIRE_QUERY_AT) && self->machine != NULL &&
+    const struct slice key = query->key;
+    return query->timed && self->machine != NULL &&
            query->at < read__restored_cut(self, query, versions_scopes_under(self->versions, key)) &&
-           ((query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ||
-            !machine_restored_hold(self->machine, query->at, query->at + 1));
+           (query->by_event_time || !machine_restored_hold(self->machine, query->at, query->at + 1));
 }
 
 /* A restored stand-in does not say when its key was deleted. */
-static bool is_missing_time(const struct replica *self, const struct wire_query *query, const struct version *found)
+static bool is_missing_time(const struct replica *self, const struct query *query, const struct version *found)
 {
     const uint32_t flags = VERSION_RESTORED | VERSION_TOMBSTONE;
     return restored_is_stand_in((found->flags & flags) == flags, found->content_type, found->content_type_size) &&
@@ -243,26 +237,25 @@ static bool is_missing_time(const struct replica *self, const struct wire_query 
 }
 
 /* The version that had a renumbered copy's number, or was the latest at its commit timestamp, is missing. */
-static bool is_missing_version(const struct wire_query *query, const struct version *found)
+static bool is_missing_version(const struct query *query, const struct version *found)
 {
-    const bool asks_for_original = (query->flags & WIRE_QUERY_VERSION) != 0
-                                       ? query->from != GET_TAKES_RENUMBERED
-                                       : (query->flags & (WIRE_QUERY_AT | WIRE_QUERY_OBJECT_CLOCK)) == WIRE_QUERY_AT;
+    const bool asks_for_original =
+        query->get.by_version ? !query->get.takes_renumbered : query->timed && !query->by_event_time;
     return asks_for_original && version_is_renumbered(found);
 }
 
-static enum sluice_status find_version(struct replica *self, const struct wire_query *query, bool with_value,
+static enum sluice_status find_version(struct replica *self, const struct query *query, bool with_value,
                                        struct version *version)
 {
-    struct slice key = {wire_query_key(query), query->key_size};
+    struct slice key = query->key;
     enum sluice_status status;
-    if (query->flags & WIRE_QUERY_VERSION) {
-        status = versions_by_version(self->versions, key, query->object_version, with_value, version);
-    } else if (query->flags & WIRE_QUERY_OBJECT_CLOCK) {
-        uint64_t at = (query->flags & WIRE_QUERY_AT) ? query->at : host_time(self->host);
-        status = (query->kind == WIRE_QUERY_KIND_JOIN ? versions_joined_at : versions_by_object_time)(
-            self->versions, key, at, query->to, with_value, version);
-    } else if (query->flags & WIRE_QUERY_AT) {
+    if (query->get.by_version) {
+        status = versions_by_version(self->versions, key, query->get.version, with_value, version);
+    } else if (query->by_event_time) {
+        uint64_t at = query->timed ? query->at : host_time(self->host);
+        status = (query->joins ? versions_joined_at : versions_by_object_time)(self->versions, key, at, query->known,
+                                                                               with_value, version);
+    } else if (query->timed) {
         status = purged__may_cover(self, key, query->at)
                      ? SLUICE_GONE
                      : versions_by_time(self->versions, key, query->at, with_value, version);
@@ -273,31 +266,30 @@ static enum sluice_status find_version(struct replica *self, const struct wire_q
         version_release(version);
         return SLUICE_GONE;
     }
-    if (query->flags & WIRE_QUERY_VERSION)
+    if (query->get.by_version)
         return status;
-    if (status == SLUICE_OK && (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0)
+    if (status == SLUICE_OK && !query->by_event_time)
         return versions_to_current(self->versions, key, with_value, version);
     return status == SLUICE_NOT_FOUND && read__before_restored(self, query) ? SLUICE_GONE : status;
 }
 
-bool read__refuse_foreign(struct replica *self, void *link, const struct wire_header *header,
-                          const struct wire_query *query)
+bool read__refuse_foreign(struct replica *self, void *link, const struct wire_header *header, const struct query *query)
 {
     struct host *host = self->host;
-    if (host->env.owns(host->env.arg, self->group, wire_query_key(query), query->key_size) ||
-        resume_is_key(wire_query_key(query), query->key_size))
+    if (host->env.owns(host->env.arg, self->group, query->key.data, query->key.size) ||
+        resume_is_key(query->key.data, query->key.size))
         return false;
     serve__text(host, link, header, SLUICE_STALE_MAP, "the key belongs to another shard in the current cluster map");
     return true;
 }
 
-static void serve_get(struct replica *self, void *link, const struct wire_header *header,
-                      const struct wire_query *query, uint32_t tries)
+static void serve_get(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                      uint32_t tries)
 {
     struct version version;
-    const struct versions_manner part = {.offset = query->offset, .size = query->length};
+    const struct versions_manner part = {.offset = query->get.offset, .size = query->get.length};
     versions_read_as(self->versions, &part);
-    enum sluice_status status = find_version(self, query, !(query->flags & WIRE_QUERY_NO_VALUE), &version);
+    enum sluice_status status = find_version(self, query, query->values, &version);
     versions_read_as(self->versions, NULL);
     if (status == SLUICE_AGAIN) {
         read__wait_for_value(self, link, header, query, tries);
@@ -334,8 +326,8 @@ static void serve_get(struct replica *self, void *link, const struct wire_header
     version_release(&version);
 }
 
-static void serve_author(struct replica *self, void *link, const struct wire_header *header,
-                         const struct wire_query *query, uint32_t tries)
+static void serve_author(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                         uint32_t tries)
 {
     struct bytes body = {0};
     uint64_t damaged;
@@ -349,14 +341,14 @@ static void serve_author(struct replica *self, void *link, const struct wire_hea
     } else if (status == SLUICE_CORRUPT) {
         if (damaged == 0 || !read__wait_for_repair(self, link, header, query, damaged, tries))
             read__leave_it(self, link, header, query, damaged != 0);
-    } else if (query->key_size == 0 || !read__refuse_foreign(self, link, header, query)) {
+    } else if (query->key.size == 0 || !read__refuse_foreign(self, link, header, query)) {
         serve__text(self->host, link, header, status, sluice_status_text(status));
     }
     bytes_free(&body);
 }
 
-static void serve_range(struct replica *self, void *link, const struct wire_header *header,
-                        const struct wire_query *query, uint32_t tries)
+static void serve_range(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                        uint32_t tries)
 {
     uint64_t damaged = 0;
     versions_read_as(self->versions, &versions_patient);
@@ -378,8 +370,8 @@ static bool is_refilling(const struct replica *self)
 
 /* May this read be answered from here, now? OK; AGAIN: wait; anything else is the answer. `round`: the one that a
  * linearizable read waits for, where there is no lease. */
-static enum sluice_status read_gate(struct replica *self, const struct wire_header *header,
-                                    const struct wire_query *query, uint64_t round)
+static enum sluice_status read_gate(struct replica *self, const struct wire_header *header, const struct query *query,
+                                    uint64_t round)
 {
     bool stable = (header->flags & WIRE_FLAG_STABLE) != 0;
     bool leads = self->paxos.role == PAXOS_LEADER;
@@ -434,26 +426,25 @@ static bool begin_round(struct replica *self)
 }
 
 /* Does the answer depend on what was in the shard's memory before that was lost? */
-static bool is_lost(const struct replica *self, const struct wire_header *header, const struct wire_query *query)
+static bool is_lost(const struct replica *self, const struct query *query)
 {
-    if (query == NULL)
+    if (query->kind == QUERY_TIME || query->kind == QUERY_RANGE)
         return false;
-    uint64_t began = machine_began(self->machine);
-    if (header->type == WIRE_HISTORY) /* a later page by the object clock begins at a version that is there */
-        return (query->flags & WIRE_QUERY_RANGE) == 0 && query->object_version == 0 && query->time_from != 0 &&
-               query->time_from < began;
-    return (query->flags & WIRE_QUERY_AT) != 0 && query->at < began;
+    const uint64_t began = machine_began(self->machine);
+    if (query->kind == QUERY_HISTORY && query->history.behind != 0)
+        return false; /* a later page by the object clock begins at a version that is there */
+    if (query_has_span(query))
+        return query->time_from != 0 && query->time_from < began;
+    return query->timed && query->at < began;
 }
 
 /* An import starts a key's history anew after a loss of memory, as it does after a purge. */
-static bool is_reimported(const struct replica *self, const struct wire_header *header, const struct wire_query *query)
+static bool is_reimported(const struct replica *self, const struct query *query)
 {
-    const uint64_t began = machine_began(self->machine),
-                   time = header->type == WIRE_HISTORY ? query->time_from : query->at;
-    const struct slice key = {wire_query_key(query), query->key_size};
+    const uint64_t began = machine_began(self->machine), time = query_has_span(query) ? query->time_from : query->at;
+    const struct slice key = query->key;
     struct version version;
-    if (!self->memory_only || header->type == WIRE_LIST || (query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0 ||
-        began - time < BACKDATED_LIVE_NS ||
+    if (!self->memory_only || query->kind == QUERY_LIST || !query->by_event_time || began - time < BACKDATED_LIVE_NS ||
         versions_by_object_time(self->versions, key, began - BACKDATED_LIVE_NS, UINT64_MAX, false, &version) !=
             SLUICE_OK)
         return false;
@@ -475,30 +466,35 @@ static void search_begin(struct replica *self, const struct versions_search *bef
 }
 
 static void serve_read_now(struct replica *self, void *link, const struct wire_header *header,
-                           const struct wire_query *query, uint32_t tries, const struct versions_search *search)
+                           const struct query *query, uint32_t tries, const struct versions_search *search)
 {
     self->host->figures.reads++;
-    if (is_lost(self, header, query) && !is_reimported(self, header, query)) {
+    if (is_lost(self, query) && !is_reimported(self, query)) {
         serve__text(self->host, link, header, SLUICE_EPOCH_LOST,
                     "the pool has lost its memory since that time; read at a later one");
         return;
     }
-    if (query != NULL && (query->flags & WIRE_QUERY_OBJECT_CLOCK) && (query->flags & WIRE_QUERY_AT))
+    if (query->by_event_time && query->timed)
         search_begin(self, search);
-    switch (header->type) {
-    case WIRE_GET:
-        ((query->flags & WIRE_QUERY_AUTHOR) != 0 ? serve_author : serve_get)(self, link, header, query, tries);
+    switch (query->kind) {
+    case QUERY_GET:
+        serve_get(self, link, header, query, tries);
         break;
-    case WIRE_LIST:
+    case QUERY_AUTHOR:
+    case QUERY_PRECEDENCE:
+        serve_author(self, link, header, query, tries);
+        break;
+    case QUERY_LIST:
         pages__serve_list(self, link, header, query, tries);
         break;
-    case WIRE_HISTORY:
-        if ((query->flags & WIRE_QUERY_RANGE) != 0)
-            serve_range(self, link, header, query, tries);
-        else if (query->after_size != 0)
-            pages__serve_series(self, link, header, query, tries);
-        else
-            pages__serve_history(self, link, header, query, tries);
+    case QUERY_HISTORY:
+        pages__serve_history(self, link, header, query, tries);
+        break;
+    case QUERY_SERIES:
+        pages__serve_series(self, link, header, query, tries);
+        break;
+    case QUERY_RANGE:
+        serve_range(self, link, header, query, tries);
         break;
     default:
         (void)host_time(self->host);
@@ -512,45 +508,44 @@ static void serve_read_now(struct replica *self, void *link, const struct wire_h
 
 static void waiting_free(struct replica *self, struct host__waiting *waiting)
 {
+    const size_t size = sizeof(*waiting) + query_texts_size(&waiting->query);
     self->waiting_count--;
-    host__load_drop(self, sizeof(*waiting) + waiting->body_size);
-    self->read_bytes -= sizeof(*waiting) + waiting->body_size;
+    host__load_drop(self, size);
+    self->read_bytes -= size;
     versions_fetch_release(waiting->fetch);
     free(waiting->search);
     free(waiting);
 }
 
 /* What must be stable before this read, because it was acknowledged early. */
-static uint64_t barrier_of(struct replica *self, const struct wire_header *header, const struct wire_query *query)
+static uint64_t barrier_of(struct replica *self, const struct wire_header *header, const struct query *query)
 {
     if (self->delivered == NULL || !needs_lead(self, header, query) ||
         ((header->flags & WIRE_FLAG_STABLE) != 0 && has_heard(self, header)))
         return 0;
-    return delivered__barrier(self, header, query);
+    return delivered__barrier(self, query);
 }
 
 void read__serve(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
 {
-    const struct wire_query *query = NULL;
+    struct query query;
     const char *why = "malformed";
-    if (header->type != WIRE_TIME) {
-        enum sluice_status status = wire_query_read(body, header->body_size, &query, &why);
-        if (status != SLUICE_OK) {
-            serve__text(self->host, link, header, status, why);
-            return;
-        }
+    const enum sluice_status status = query_decode(header->type, body, header->body_size, &query, &why);
+    if (status != SLUICE_OK) {
+        serve__text(self->host, link, header, status, why);
+        return;
     }
-    if (trigger__refuses_read(self, header, query)) {
+    if (trigger__refuses_read(self, &query)) {
         serve__text(self->host, link, header, SLUICE_TRIGGER_POOL,
                     "a trigger pool dispatches events and stores nothing; watch the key instead");
         return;
     }
-    enum sluice_status gate = read_gate(self, header, query, 0);
-    uint64_t barrier = barrier_of(self, header, query);
+    enum sluice_status gate = read_gate(self, header, &query, 0);
+    uint64_t barrier = barrier_of(self, header, &query);
     if (gate == SLUICE_OK && barrier <= self->paxos.stable) {
-        serve_read_now(self, link, header, query, 0, NULL);
+        serve_read_now(self, link, header, &query, 0, NULL);
     } else if (gate == SLUICE_OK || gate == SLUICE_AGAIN) {
-        struct host__waiting *waiting = wait_for_it(self, link, header, body);
+        struct host__waiting *waiting = wait_for_it(self, link, header, &query);
         if (waiting != NULL)
             waiting->barrier = barrier;
     } else {
@@ -567,8 +562,7 @@ static void look_again(struct replica *self, uint64_t now)
         struct host__waiting *waiting = list;
         list = list->next;
         waiting->next = NULL;
-        const struct wire_query *query =
-            waiting->header.type == WIRE_TIME ? NULL : (const struct wire_query *)(const void *)waiting->body;
+        const struct query *query = &waiting->query;
         enum sluice_status gate = repair__pending(self, waiting->repair) || !versions_fetch_done(waiting->fetch)
                                       ? SLUICE_AGAIN
                                       : read_gate(self, &waiting->header, query, waiting->round);

@@ -3,6 +3,7 @@
 #define SHARD_READ_INTERNAL_H
 
 #include "core/shard/host__.h"
+#include "protocol/query/query.h"
 
 #define READ__SKIPS_MIN 16u /* keys that a listing skips between two looks at the clock */
 
@@ -21,8 +22,8 @@ struct host__waiting {
     uint64_t round;                 /* of asking a quorum, in this leadership; 0: none */
     uint64_t barrier;               /* it waits until this revision is stable: see delivered.h */
     struct wire_header header;
-    size_t body_size;
-    uint8_t body[] __attribute__((aligned(8)));
+    struct query query;
+    char texts[]; /* of the query */
 };
 
 /* A reader of stable entries: a client's watch, or a feed within the process. */
@@ -72,15 +73,13 @@ struct host__reader {
 
 /* read_object_time.c: queries by the object clock. */
 /* Must a platform time be closed before this one is answered? False: it is answered like one without a time. */
-bool object_time__waits(struct replica *self, const struct wire_header *header, const struct wire_query *query,
+bool object_time__waits(struct replica *self, const struct wire_header *header, const struct query *query,
                         uint64_t *closed);
 /* WIRE_FLAG_CLOSED where the answer is fixed; 0 for any other query. */
-uint32_t object_time__reply_flags(struct replica *self, const struct wire_header *header,
-                                  const struct wire_query *query);
+uint32_t object_time__reply_flags(struct replica *self, const struct wire_header *header, const struct query *query);
 /* Makes the read's time final if the pool's sources have passed it. True: the read should wait for that entry. */
-bool object_time__awaits_progress(struct replica *self, const struct wire_header *header,
-                                  const struct wire_query *query);
-enum sluice_status object_time__history(struct replica *self, const struct wire_query *query, bool values,
+bool object_time__awaits_progress(struct replica *self, const struct wire_header *header, const struct query *query);
+enum sluice_status object_time__history(struct replica *self, const struct query *query, bool values,
                                         versions_visit visit, void *arg) SLUICE_MUST_CHECK;
 
 /* read.c */
@@ -91,41 +90,41 @@ void read__drop_waiting(struct replica *self, void *link);
 void read__forget_rounds(struct replica *self);
 /* False: nobody can give the damaged entry, or it was damaged again and again. */
 bool read__wait_for_repair(struct replica *self, void *link, const struct wire_header *header,
-                           const struct wire_query *query, uint64_t revision, uint32_t tries);
+                           const struct query *query, uint64_t revision, uint32_t tries);
 /* What was asked for can't be read here, and nobody could mend it, so another replica answers. A follower's client is
  * sent to the leader; a leader's waits until another one leads. `found`: only entries are damaged, not what finds them;
  * else the node gives its leads away (host_unsound). Where nobody takes them the damage is told. */
-void read__leave_it(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query,
+void read__leave_it(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
                     bool found);
 /* After AGAIN: the value is being read, or a search has used up its steps; others are answered meanwhile. */
-void read__wait_for_value(struct replica *self, void *link, const struct wire_header *header,
-                          const struct wire_query *query, uint32_t tries);
-void read__yield(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *rest,
+void read__wait_for_value(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                          uint32_t tries);
+void read__yield(struct replica *self, void *link, const struct wire_header *header, const struct query *rest,
                  enum sluice_status status, uint32_t tries);
 /* Before this time, a read cannot trust the absence of a key from these scopes. By event time, each restored key can
  * tell for itself which times it lacks. */
-uint64_t read__restored_cut(const struct replica *self, const struct wire_query *query, uint64_t scopes);
+uint64_t read__restored_cut(const struct replica *self, const struct query *query, uint64_t scopes);
 /* What came back from a backup is all that there is from that one's time on; before, there may have been more. */
-bool read__before_restored(const struct replica *self, const struct wire_query *query);
+bool read__before_restored(const struct replica *self, const struct query *query);
 /* A key that is missing here may be in a pool that the client's map lacks. True: the request has been answered. */
 bool read__refuse_foreign(struct replica *self, void *link, const struct wire_header *header,
-                          const struct wire_query *query);
+                          const struct query *query);
 
 /* pages.c */
-void pages__serve_list(struct replica *self, void *link, const struct wire_header *header,
-                       const struct wire_query *query, uint32_t tries);
-void pages__serve_history(struct replica *self, void *link, const struct wire_header *header,
-                          const struct wire_query *query, uint32_t tries);
-void pages__serve_series(struct replica *self, void *link, const struct wire_header *header,
-                         const struct wire_query *query, uint32_t tries);
+void pages__serve_list(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                       uint32_t tries);
+void pages__serve_history(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                          uint32_t tries);
+void pages__serve_series(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
+                         uint32_t tries);
 
 /* range.c */
-/* In a step: answers a page of a WIRE_QUERY_RANGE, unless it returns AGAIN, or CORRUPT for the revision `*corrupt`. */
+/* In a step: answers a page of a range, unless it returns AGAIN, or CORRUPT for the revision `*corrupt`. */
 enum sluice_status range__serve(struct replica *self, void *link, const struct wire_header *header,
-                                const struct wire_query *query, uint64_t *corrupt);
+                                const struct query *query, uint64_t *corrupt);
 
 /* watch.c */
-void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query);
+void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct query *query);
 /* Does the key match one of the reader's patterns, and may the reader see it? */
 bool watch__wants(const struct host__reader *reader, const char *key, size_t size);
 /* For a version of a key that the feed wants. */

@@ -31,14 +31,14 @@ enum sluice_status logged__read(struct versions *versions, uint64_t revision, ui
     return SLUICE_GONE;
 }
 
-static enum sluice_status find_by_key(struct replica *self, const struct wire_query *query, struct logged *logged,
+static enum sluice_status find_by_key(struct replica *self, const struct query *query, struct logged *logged,
                                       struct version *version, uint64_t *damaged)
 {
-    const struct slice key = {wire_query_key(query), query->key_size};
-    enum sluice_status status = (query->flags & WIRE_QUERY_VERSION) != 0
-                                    ? versions_by_version(self->versions, key, query->object_version, false, version)
+    const struct slice key = query->key;
+    enum sluice_status status = query->author.by_version
+                                    ? versions_by_version(self->versions, key, query->author.version, false, version)
                                     : versions_latest(self->versions, key, false, version);
-    if (status == SLUICE_OK && (query->flags & WIRE_QUERY_VERSION) == 0)
+    if (status == SLUICE_OK && !query->author.by_version)
         status = versions_to_current(self->versions, key, false, version);
     if (status != SLUICE_OK)
         return status;
@@ -49,18 +49,19 @@ static enum sluice_status find_by_key(struct replica *self, const struct wire_qu
 }
 
 /* The log may still hold an entry whose version retention or a purge has removed, so the index decides. */
-static enum sluice_status find_by_revision(struct replica *self, const struct wire_query *query, struct logged *logged,
+static enum sluice_status find_by_revision(struct replica *self, const struct query *query, struct logged *logged,
                                            struct version *version, uint64_t *damaged)
 {
-    if (query->epoch != self->epoch)
+    if (query->author.epoch != self->epoch)
         return SLUICE_EPOCH_LOST;
-    enum sluice_status status = logged__read(self->versions, query->from, query->operation, logged, damaged);
+    enum sluice_status status =
+        logged__read(self->versions, query->author.revision, query->author.operation, logged, damaged);
     if (status != SLUICE_OK)
         return status;
     if (logged->command->kind != WIRE_COMMAND_WRITE)
         return SLUICE_GONE;
-    status =
-        machine_made(self->versions, &logged->entry, logged->command, &logged->view, query->operation, false, version);
+    status = machine_made(self->versions, &logged->entry, logged->command, &logged->view, query->author.operation,
+                          false, version);
     return status == SLUICE_NOT_FOUND ? SLUICE_GONE : status;
 }
 
@@ -78,26 +79,26 @@ static enum sluice_status mark_copy(struct replica *self, const struct version *
     return status == SLUICE_OK && versions_deferred(self->versions) ? SLUICE_AGAIN : status;
 }
 
-enum sluice_status read_author__reply(struct replica *self, const struct wire_query *query, uint32_t flags,
+enum sluice_status read_author__reply(struct replica *self, const struct query *query, uint32_t flags,
                                       struct bytes *out, uint64_t *damaged)
 {
     struct logged logged = {0};
     struct version version;
     *damaged = 0;
-    if (query->key_size > 0 && query->operation == PRECEDENCE_QUERY) {
+    if (query->kind == QUERY_PRECEDENCE) {
         struct wire_precedence precedence;
         const enum sluice_status found = precedence__find(self, query, &precedence, damaged);
         return found != SLUICE_OK ? found : bytes_append(out, &precedence, sizeof(precedence));
     }
     enum sluice_status status =
-        (query->key_size > 0 ? find_by_key : find_by_revision)(self, query, &logged, &version, damaged);
+        (query->key.size > 0 ? find_by_key : find_by_revision)(self, query, &logged, &version, damaged);
     if (status == SLUICE_OK) {
         const struct run_place place = {self->group, version.operation, version.time, version.object_time};
         const struct wire_run *run = wire_run_of(logged.command);
-        const uint8_t *evidence = run != NULL && query->limit == AUTHOR_WITH_EVIDENCE ? wire_run_evidence(run) : NULL;
+        const uint8_t *evidence = run != NULL && query->author.with_evidence ? wire_run_evidence(run) : NULL;
         struct wire_author author = author_of(logged.command, logged.view.operation, &place);
         author.flags |= evidence != NULL ? WIRE_AUTHOR_EVIDENCE : 0;
-        if (run == NULL && query->length == AUTHOR_WITH_COPIES)
+        if (run == NULL && query->author.with_copies)
             status = mark_copy(self, &version, &author);
         if (status == SLUICE_OK)
             status = bytes_append(out, &author, sizeof(author));

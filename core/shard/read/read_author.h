@@ -1,8 +1,9 @@
-/* Answers to WIRE_QUERY_AUTHOR: see protocol/lambda/author.h. */
+/* Answers to QUERY_AUTHOR and QUERY_PRECEDENCE: see protocol/lambda/author.h. */
 #ifndef SHARD_READ_AUTHOR_H
 #define SHARD_READ_AUTHOR_H
 
 #include "core/shard/host__.h"
+#include "protocol/query/query.h"
 
 /* An operation of an entry. */
 struct logged {
@@ -17,7 +18,7 @@ enum sluice_status logged__read(struct versions *versions, uint64_t revision, ui
 
 /* Appends the reply's body. `flags` are those of the request. AGAIN: the entry is being read from the disk. CORRUPT:
  * `*damaged` is the revision of the entry that cannot be read, or 0 if the index is damaged. */
-enum sluice_status read_author__reply(struct replica *self, const struct wire_query *query, uint32_t flags,
+enum sluice_status read_author__reply(struct replica *self, const struct query *query, uint32_t flags,
                                       struct bytes *out, uint64_t *damaged) SLUICE_MUST_CHECK;
 
 #endif

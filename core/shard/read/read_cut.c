@@ -4,30 +4,29 @@
 #include "protocol/lambda/run.h"
 
 /* Is it among the versions of which the query sees only those of one origin? */
-static bool origin_decides(const struct wire_query *query, uint64_t time)
+static bool origin_decides(const struct query *query, uint64_t time)
 {
-    return (query->flags & WIRE_QUERY_CUT) != 0 && time > query->offset && time <= query->at && query->epoch != 0;
+    return query->cut.applies && time > query->cut.time && time <= query->at && query->cut.origin != 0;
 }
 
-enum sluice_status read_cut__sees(const struct wire_query *query, uint64_t time, const struct wire_command *command,
+enum sluice_status read_cut__sees(const struct query *query, uint64_t time, const struct wire_command *command,
                                   const struct wire_operation_view *view, bool *seen)
 {
     if (!origin_decides(query, time)) {
-        *seen = (query->flags & WIRE_QUERY_CUT) == 0 || time <= query->offset;
+        *seen = !query->cut.applies || time <= query->cut.time;
         return SLUICE_OK;
     }
     if (command->kind == WIRE_COMMAND_RESTORE) {
         const uint64_t tag = restored_tag(wire_restored(view));
-        *seen = (tag & ~ORIGIN_TAG_FLAGS) == origin_tag(query->epoch);
-        return tag == 0 && (query->flags & WIRE_QUERY_RANGE) != 0 && query->to == CUT_NEEDS_TAGS ? SLUICE_GONE
-                                                                                                 : SLUICE_OK;
+        *seen = (tag & ~ORIGIN_TAG_FLAGS) == origin_tag(query->cut.origin);
+        return tag == 0 && query->kind == QUERY_RANGE && query->range.needs_tags ? SLUICE_GONE : SLUICE_OK;
     }
     const struct wire_run *run = wire_run_of(command);
-    *seen = run != NULL && run->origin.id == query->epoch;
+    *seen = run != NULL && run->origin.id == query->cut.origin;
     return SLUICE_OK;
 }
 
-enum sluice_status read_cut__sees_version(struct versions *versions, const struct wire_query *query,
+enum sluice_status read_cut__sees_version(struct versions *versions, const struct query *query,
                                           const struct version *version, bool *seen)
 {
     if (!origin_decides(query, version->time))

@@ -7,81 +7,74 @@
 #include "core/shard/write/lateness.h"
 
 /* The latest object time that the answer depends on; false: on none. */
-static bool reaches(const struct wire_header *header, const struct wire_query *query, uint64_t *until)
+static bool reaches(const struct query *query, uint64_t *until)
 {
-    bool history = header->type == WIRE_HISTORY;
+    const bool history = query_has_span(query);
     *until = history ? query->time_to : query->at;
-    return history || (query->flags & WIRE_QUERY_AT) != 0;
+    return history || query->timed;
 }
 
-static uint64_t as_of(const struct wire_header *header, const struct wire_query *query)
+static uint64_t as_of(const struct query *query)
 {
-    if (header->type != WIRE_HISTORY)
-        return query->to;
-    return (query->flags & WIRE_QUERY_AT) != 0 ? query->at : UINT64_MAX;
+    if (!query_has_span(query))
+        return query->known;
+    return query->timed ? query->at : UINT64_MAX;
 }
 
-static uint64_t fixed_at(const struct replica *self, const struct wire_header *header, const struct wire_query *query,
-                         uint64_t until)
+static uint64_t fixed_at(const struct replica *self, const struct query *query, uint64_t until)
 {
-    const struct slice key = {wire_query_key(query), query->key_size};
-    return machine_fixed_at(self->machine, key, header->type == WIRE_LIST, until);
+    return machine_fixed_at(self->machine, query->key, query->kind == QUERY_LIST, until);
 }
 
-bool object_time__awaits_progress(struct replica *self, const struct wire_header *header,
-                                  const struct wire_query *query)
+bool object_time__awaits_progress(struct replica *self, const struct wire_header *header, const struct query *query)
 {
     uint64_t until;
-    return query != NULL && (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 && (header->flags & WIRE_FLAG_STABLE) == 0 &&
-           reaches(header, query, &until) && fixed_at(self, header, query, until) > replica__closed_time(self) &&
-           lateness__pass(self, (struct slice){wire_query_key(query), query->key_size}, header->type == WIRE_LIST,
-                          until) &&
-           as_of(header, query) == UINT64_MAX;
+    return query->by_event_time && (header->flags & WIRE_FLAG_STABLE) == 0 && reaches(query, &until) &&
+           fixed_at(self, query, until) > replica__closed_time(self) &&
+           lateness__pass(self, query->key, query->kind == QUERY_LIST, until) && as_of(query) == UINT64_MAX;
 }
 
-bool object_time__waits(struct replica *self, const struct wire_header *header, const struct wire_query *query,
+bool object_time__waits(struct replica *self, const struct wire_header *header, const struct query *query,
                         uint64_t *closed)
 {
     uint64_t until;
     struct host *host = self->host;
-    *closed = as_of(header, query);
+    *closed = as_of(query);
     if (*closed != UINT64_MAX)
         return true;
-    if (!reaches(header, query, &until) || (header->flags & WIRE_FLAG_STABLE) != 0)
+    if (!reaches(query, &until) || (header->flags & WIRE_FLAG_STABLE) != 0)
         return false;
-    *closed = fixed_at(self, header, query, until);
+    *closed = fixed_at(self, query, until);
     return *closed <= hlc_now(&host->clock, host__turn_wall(host));
 }
 
-uint32_t object_time__reply_flags(struct replica *self, const struct wire_header *header,
-                                  const struct wire_query *query)
+uint32_t object_time__reply_flags(struct replica *self, const struct wire_header *header, const struct query *query)
 {
-    uint64_t until, known = as_of(header, query);
-    if ((query->flags & WIRE_QUERY_OBJECT_CLOCK) == 0 || !reaches(header, query, &until))
+    uint64_t until, known = as_of(query);
+    if (!query->by_event_time || !reaches(query, &until))
         return 0;
     if (known == UINT64_MAX)
         known = replica__closed_time(self);
-    else if (header->type == WIRE_HISTORY && query->offset < known)
-        known = query->offset; /* the origin's cut hides most later versions */
-    uint64_t fixed = fixed_at(self, header, query, until);
+    else if (query->cut.applies && query->cut.time < known)
+        known = query->cut.time; /* the origin's cut hides most later versions */
+    uint64_t fixed = fixed_at(self, query, until);
     if ((header->flags & WIRE_FLAG_STABLE) != 0 && machine_restorable(self->machine, fixed))
         return 0;
     return fixed != UINT64_MAX && fixed <= known ? WIRE_FLAG_CLOSED : 0;
 }
 
-enum sluice_status object_time__history(struct replica *self, const struct wire_query *query, bool values,
+enum sluice_status object_time__history(struct replica *self, const struct query *query, bool values,
                                         versions_visit visit, void *arg)
 {
     const struct versions_timeline span = {
         .from = query->time_from,
         .to = query->time_to,
-        .behind = query->object_version,
+        .behind = query->history.behind,
         .known = superseded__known(query),
-        .descending = (query->flags & WIRE_QUERY_DESCENDING) != 0,
+        .descending = query->history.descending,
         .values = values,
         /* A lambda's read has a cut, so its result cannot change. Without a lateness, no version is delayed. */
-        .delayed = (query->flags & WIRE_QUERY_CUT) != 0 && machine_may_have_late(self->machine),
+        .delayed = query->cut.applies && machine_may_have_late(self->machine),
     };
-    return versions_object_history(self->versions, (struct slice){wire_query_key(query), query->key_size}, &span, visit,
-                                   arg);
+    return versions_object_history(self->versions, query->key, &span, visit, arg);
 }

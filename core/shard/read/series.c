@@ -28,7 +28,7 @@
 
 struct scan {
     struct replica *replica;
-    const struct wire_query *query;
+    const struct query *query;
     struct series_slice *slice;
     struct series_request request;
     struct series_tail tail;
@@ -412,7 +412,7 @@ static bool visit(void *arg, const struct version *version)
             position->eager = 0;
     }
     self->slice->more = true;
-    if (shown && version->time > self->query->offset &&
+    if (shown && version->time > self->query->cut.time &&
         !read_succeeded(self, version, read_cut__sees_version(self->replica->versions, self->query, version, &shown)))
         return false;
     bool repeats = false;
@@ -522,9 +522,9 @@ static enum sluice_status walk_late(struct scan *self, struct slice key)
 
 static enum sluice_status walk(struct scan *self)
 {
-    const struct wire_query *query = self->query;
+    const struct query *query = self->query;
     const struct series_position *position = &self->request.position;
-    const struct slice key = {wire_query_key(query), query->key_size};
+    const struct slice key = query->key;
     self->with_values = position->eager != 0;
     self->slice->more = false;
     self->looks_back = self->tail.lookback == SERIES_LOOKBACK_RUNNING;
@@ -563,7 +563,7 @@ static enum sluice_status run(struct scan *self)
         return status;
     if (self->visited == 0) {
         struct version latest;
-        const struct slice key = {wire_query_key(self->query), self->query->key_size};
+        const struct slice key = self->query->key;
         status = versions_latest(self->replica->versions, key, false, &latest);
         if (status != SLUICE_OK)
             return status;
@@ -630,7 +630,7 @@ static enum sluice_status count_late(struct scan *self)
 {
     struct versions *versions = self->replica->versions;
     struct series_position *position = &self->request.position;
-    const struct slice key = {wire_query_key(self->query), self->query->key_size};
+    const struct slice key = self->query->key;
     struct version latest;
     self->slice->more = false;
     if (!may_have_late(self->replica->machine))
@@ -712,25 +712,26 @@ static uint64_t choose_slice_ns(const struct host *host, struct series_position 
     return position->short_slices > 0 ? SHORT_SLICE_NS : HOST__PAGE_NS;
 }
 
-enum sluice_status series__scan(struct replica *replica, const struct wire_query *query, struct series_slice *out)
+enum sluice_status series__scan(struct replica *replica, const struct query *query, struct series_slice *out)
 {
+    const char *request = query->series.request.data;
     struct scan self = {.replica = replica,
                         .query = query,
                         .slice = out,
                         .page_work_min = SEEK_WORK,
                         .tail.until_ns = UINT64_MAX,
-                        .tail_size = query->after_size > sizeof(self.request) ? sizeof(self.tail) : 0,
+                        .tail_size = query->series.request.size > sizeof(self.request) ? sizeof(self.tail) : 0,
                         .counter.to_ns = UINT64_MAX,
-                        .counter_size =
-                            query->after_size > sizeof(self.request) + sizeof(self.tail) ? sizeof(self.counter) : 0,
+                        .counter_size = query->series.request.size > sizeof(self.request) + sizeof(self.tail)
+                                            ? sizeof(self.counter)
+                                            : 0,
                         .left = MIN(query->limit, WIRE_PAGE_BYTES / (uint32_t)series_step_size(true)),
-                        .by_event_time = (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0};
-    if (query->after_size != sizeof(self.request) + self.tail_size + self.counter_size || query->limit == 0 ||
-        (query->flags & ~WIRE_QUERY_OBJECT_CLOCK) != (WIRE_QUERY_AT | WIRE_QUERY_CUT))
+                        .by_event_time = query->by_event_time};
+    if (query->series.request.size != sizeof(self.request) + self.tail_size + self.counter_size || query->limit == 0)
         return SLUICE_INVALID;
-    memcpy(&self.request, wire_query_after(query), sizeof(self.request));
-    memcpy(&self.tail, wire_query_after(query) + sizeof(self.request), self.tail_size);
-    memcpy(&self.counter, wire_query_after(query) + sizeof(self.request) + self.tail_size, self.counter_size);
+    memcpy(&self.request, request, sizeof(self.request));
+    memcpy(&self.tail, request + sizeof(self.request), self.tail_size);
+    memcpy(&self.counter, request + sizeof(self.request) + self.tail_size, self.counter_size);
     self.until_ns = host__turn(replica->host) + choose_slice_ns(replica->host, &self.request.position);
     const bool columns = self.request.step_ns == 0;
     if (reading_path_init(&self.path, self.request.member) != NULL ||

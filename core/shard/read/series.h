@@ -3,6 +3,7 @@
 #define SHARD_READ_SERIES_H
 
 #include "core/shard/replication/repair.h"
+#include "protocol/query/query.h"
 
 struct series_slice {
     struct bytes body; /* of the reply; the caller frees it */
@@ -12,7 +13,7 @@ struct series_slice {
 };
 
 /* In a step. `out` is zeroed. AGAIN comes with a body if the slice has advanced. */
-enum sluice_status series__scan(struct replica *replica, const struct wire_query *query,
+enum sluice_status series__scan(struct replica *replica, const struct query *query,
                                 struct series_slice *out) SLUICE_MUST_CHECK;
 
 #endif

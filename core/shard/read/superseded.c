@@ -18,22 +18,18 @@ struct corrected_key {
 
 /* A read by commit timestamp shows what was known at its end, so its result never changes. An origin's cut
  * ends at its own time for corrections. */
-uint64_t superseded__known(const struct wire_query *query)
+uint64_t superseded__known(const struct query *query)
 {
-    const uint64_t cut = (query->flags & WIRE_QUERY_CUT) != 0  ? query->offset
-                         : (query->flags & WIRE_QUERY_AT) != 0 ? query->at
-                                                               : UINT64_MAX;
-    return (query->flags & WIRE_QUERY_OBJECT_CLOCK) != 0 ? cut : MIN(cut, query->time_to);
+    const uint64_t cut = query->cut.applies ? query->cut.time : query->timed ? query->at : UINT64_MAX;
+    return query->by_event_time ? cut : MIN(cut, query->time_to);
 }
 
-enum sluice_status superseded__open(const struct replica *replica, const struct wire_query *query,
-                                    struct corrections **out)
+enum sluice_status superseded__open(const struct replica *replica, const struct query *query, struct corrections **out)
 {
     *out = NULL;
     if (!machine_has_corrections(replica->machine))
         return SLUICE_OK;
-    return corrections_create(replica->versions, (struct slice){wire_query_key(query), query->key_size},
-                              superseded__known(query), out);
+    return corrections_create(replica->versions, query->key, superseded__known(query), out);
 }
 
 /* A hold can keep a version for longer than its correction. It is then no reading of a key that has had corrections. */
@@ -87,7 +83,7 @@ void superseded__release(struct corrected_key *keys)
 }
 
 enum sluice_status superseded__check(struct corrected_key **keys, const struct replica *replica,
-                                     const struct wire_query *query, const struct version *version, bool *out)
+                                     const struct query *query, const struct version *version, bool *out)
 {
     struct corrections *corrections = NULL;
     *out = false;

@@ -4,18 +4,19 @@
 
 #include "core/shard/host__.h"
 #include "core/versions/readings/corrections.h"
+#include "protocol/query/query.h"
 
 /* The commit timestamp after which the query ignores corrections. */
-uint64_t superseded__known(const struct wire_query *query);
+uint64_t superseded__known(const struct query *query);
 /* The corrections that a history or a series of one key sees. */
-enum sluice_status superseded__open(const struct replica *replica, const struct wire_query *query,
+enum sluice_status superseded__open(const struct replica *replica, const struct query *query,
                                     struct corrections **out) SLUICE_MUST_CHECK;
 
 /* For a range. `*keys` is NULL at first, and keeps the corrections of the page's keys. */
 struct corrected_key;
 void superseded__release(struct corrected_key *keys);
 enum sluice_status superseded__check(struct corrected_key **keys, const struct replica *replica,
-                                     const struct wire_query *query, const struct version *version,
+                                     const struct query *query, const struct version *version,
                                      bool *out) SLUICE_MUST_CHECK;
 
 #endif

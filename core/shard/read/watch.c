@@ -671,31 +671,35 @@ static enum sluice_status add(struct replica *self, struct host__reader *reader)
     return SLUICE_OK;
 }
 
-static enum sluice_status take_filter(struct host__reader *reader, const struct wire_query *query)
+static enum sluice_status take_filter(struct host__reader *reader, const struct query *query)
 {
-    struct sluice_filter filter;
-    sluice_filter_read(query, &filter);
-    if (filter.content_type != NULL) {
-        filter.content_type = strndup(filter.content_type, filter.content_type_size);
+    const struct query_watch *watch = &query->watch;
+    struct sluice_filter filter = {.no_puts = watch->no_puts,
+                                   .no_deletes = watch->no_deletes,
+                                   .size_min = watch->size_min,
+                                   .size_end = watch->size_end,
+                                   .labels_size = query->labels.size};
+    if (watch->content_type.size > 0) {
+        filter.content_type = strndup(watch->content_type.data, watch->content_type.size);
         if (filter.content_type == NULL)
             return SLUICE_MEMORY;
         filter.content_type_size = strlen(filter.content_type);
     }
-    if (filter.labels != NULL)
-        filter.labels = strndup(filter.labels, filter.labels_size);
+    if (filter.labels_size > 0)
+        filter.labels = strndup(query->labels.data, filter.labels_size);
     reader->filter = filter;
     return filter.labels_size > 0 && filter.labels == NULL ? SLUICE_MEMORY : SLUICE_OK;
 }
 
 /* Finds where the watch starts in the log, and what it has missed already. */
-static enum sluice_status place(struct host__reader *reader, const struct wire_query *query, struct gap *gap,
-                                char *error, size_t error_size)
+static enum sluice_status place(struct host__reader *reader, const struct query *query, struct gap *gap, char *error,
+                                size_t error_size)
 {
     struct replica *self = reader->replica;
-    const bool by_time = (query->flags & WIRE_QUERY_FROM_TIME) != 0,
-               other_epoch = query->epoch != 0 && query->epoch != self->epoch;
+    const bool by_time = query->watch.by_time,
+               other_epoch = query->watch.epoch != 0 && query->watch.epoch != self->epoch;
     const uint64_t began = machine_began(self->machine);
-    if (other_epoch || (by_time && query->from < began)) {
+    if (other_epoch || (by_time && query->watch.time < began)) {
         snprintf(error, error_size,
                  "the shard's memory was lost after this cursor, and events with it; list again and watch from there");
         if (!reader->takes_gaps)
@@ -703,21 +707,21 @@ static enum sluice_status place(struct host__reader *reader, const struct wire_q
         gaps__add(gap, began != 0 ? began : host_time(self->host), WIRE_GAP_MEMORY | WIRE_GAP_KEYS);
     }
     if (!by_time) {
-        reader->next_revision = other_epoch        ? 1
-                                : query->from == 0 ? versions_applied(self->versions, NULL) + 1
-                                                   : query->from;
-        reader->next_operation = other_epoch ? 0 : query->operation;
+        reader->next_revision = other_epoch                  ? 1
+                                : query->watch.revision == 0 ? versions_applied(self->versions, NULL) + 1
+                                                             : query->watch.revision;
+        reader->next_operation = other_epoch ? 0 : query->watch.operation;
         return SLUICE_OK;
     }
     /* The time may be one that is not closed yet: what was on its way then has an earlier one. */
-    reader->after_time = query->from;
+    reader->after_time = query->watch.time;
     reader->next_revision = 1;
     const enum sluice_status status = place_by_time(reader, gap);
     snprintf(error, error_size, "%s", unplaced_text(status));
     return status == SLUICE_AGAIN ? SLUICE_OK : status;
 }
 
-void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct wire_query *query)
+void watch__start(struct replica *self, void *link, const struct wire_header *header, const struct query *query)
 {
     struct host *host = self->host;
     char error[256] = "out of memory";
@@ -729,16 +733,16 @@ void watch__start(struct replica *self, void *link, const struct wire_header *he
     if (status != SLUICE_OK)
         goto fail;
     status =
-        pattern_compile(query->kind, wire_query_key(query), query->key_size, &reader->pattern, error, sizeof(error));
+        pattern_compile(query->watch.pattern, query->key.data, query->key.size, &reader->pattern, error, sizeof(error));
     if (status != SLUICE_OK)
         goto fail;
     reader->link = link;
     reader->request_id = header->request_id;
-    reader->values = (query->flags & WIRE_QUERY_VALUES) != 0;
+    reader->values = query->values;
     reader->flags = header->flags;
     reader->admin = (header->flags & WIRE_FLAG_ADMIN) != 0;
-    reader->progress_every_ns = progress_every(host, query->limit);
-    reader->takes_gaps = (query->flags & WIRE_QUERY_RETAINED) != 0;
+    reader->progress_every_ns = progress_every(host, query->watch.progress_ms);
+    reader->takes_gaps = query->with_gaps;
     reader->replica = self;
     struct gap gap = {0};
     status = place(reader, query, &gap, error, sizeof(error));

@@ -310,14 +310,13 @@ void delivered__pump(struct replica *self)
     self->paxos.receipts = state->queued || state->scanned < state->wanted;
 }
 
-uint64_t delivered__barrier(const struct replica *self, const struct wire_header *header,
-                            const struct wire_query *query)
+uint64_t delivered__barrier(const struct replica *self, const struct query *query)
 {
     /* The leader's clock is past all that it has answered, and a read at that time waits until the time is closed. */
-    if (header->type == WIRE_TIME || !still_leads(self))
+    if (query->kind == QUERY_TIME || !still_leads(self))
         return 0;
-    if (header->type == WIRE_LIST || (query->flags & WIRE_QUERY_RANGE) != 0)
+    if (query->kind == QUERY_LIST || query->kind == QUERY_RANGE)
         return self->delivered->answered;
-    const struct name *name = name_find(self->delivered, NAME_KEY, wire_query_key(query), query->key_size);
+    const struct name *name = name_find(self->delivered, NAME_KEY, query->key.data, query->key.size);
     return name == NULL ? 0 : name->answered;
 }

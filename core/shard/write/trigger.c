@@ -77,8 +77,7 @@ void trigger__serve(struct replica *self, void *link, const struct wire_header *
     reply(self, link, header, &event);
 }
 
-bool trigger__refuses_read(const struct replica *self, const struct wire_header *header, const struct wire_query *query)
+bool trigger__refuses_read(const struct replica *self, const struct query *query)
 {
-    return self->triggers &&
-           (header->type == WIRE_GET || (header->type == WIRE_HISTORY && (query->flags & WIRE_QUERY_RANGE) == 0));
+    return self->triggers && query->kind != QUERY_TIME && query->kind != QUERY_LIST && query->kind != QUERY_RANGE;
 }

@@ -3,6 +3,7 @@
 #define SHARD_WRITE_INTERNAL_H
 
 #include "core/shard/host__.h"
+#include "protocol/query/query.h"
 
 /* serve.c */
 void serve__write(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body);
@@ -14,8 +15,7 @@ bool serve__admit(struct replica *self, void *link, const struct wire_header *he
 /* trigger.c: where a write is an event, and there is nothing to read. */
 void trigger__serve(struct replica *self, void *link, const struct wire_header *header,
                     const struct wire_command *command);
-bool trigger__refuses_read(const struct replica *self, const struct wire_header *header,
-                           const struct wire_query *query);
+bool trigger__refuses_read(const struct replica *self, const struct query *query);
 
 /* patch.c */
 /* Is this a write that must be settled here before it is proposed, or wait for one that is? */

@@ -1,4 +1,5 @@
 /* Graphs: what of them is tried and kept, the one change that names all of it, and what is refused before that. */
+#include "protocol/query/layout__.h"
 #include "tests/unit/client/fake.h"
 
 static char steps[32][1024];

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/query/layout__.h"
 #include "tests/unit/client/fake.h"
 
 static struct bed bed;

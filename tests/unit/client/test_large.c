@@ -2,6 +2,7 @@
 #include "api/sluice_large.h"
 #include "client/large/collect.h"
 #include "protocol/large.h"
+#include "protocol/query/layout__.h"
 #include "tests/unit/client/fake.h"
 
 #define ID         "30000000aaaaaaaaaaaaaaaaaaaaaaaa"

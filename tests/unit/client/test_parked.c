@@ -1,5 +1,7 @@
 /* Events that lambdas have parked: read from the notes in the store, replayed and skipped. */
 #include "protocol/lambda/parked.h"
+#include "protocol/query/layout__.h"
+#include "protocol/query/query.h"
 #include "tests/unit/client/fake.h"
 
 #define SIXTEEN "0123456789abcdef"
@@ -34,10 +36,10 @@ static bool faster, silent;
 static void list_notes(struct fake *node, struct fabric_link *link, const struct wire_header *header,
                        const uint8_t *body)
 {
-    const struct wire_query *query = NULL;
+    const struct wire_query *query = (const void *)body;
     const char *why = NULL;
     struct bytes out = {0};
-    cr_assert_eq(wire_query_read(body, header->body_size, &query, &why), SLUICE_OK, "%s", why);
+    cr_assert_eq(query_decode(header->type, body, header->body_size, &(struct query){0}, &why), SLUICE_OK, "%s", why);
     cr_assert(header->flags & WIRE_FLAG_ADMIN);
     for (size_t i = 0; header->shard == 1 && i < sizeof(notes) / sizeof(notes[0]); i++)
         if (strncmp(notes[i].key, wire_query_key(query), query->key_size) == 0)

@@ -1,6 +1,8 @@
 /* What happened under a prefix, over all shards, in the order of time and from any place on; and versions that are
  * brought back. */
 #include "api/sluice_backup.h"
+#include "protocol/query/layout__.h"
+#include "protocol/query/query.h"
 #include "tests/unit/client/fake.h"
 
 #define SHARDS 4
@@ -29,14 +31,14 @@ static uint64_t whole_after; /* up to here something is missing; 0: nothing */
 
 static void ranges(struct fake *node, struct fabric_link *link, const struct wire_header *header, const uint8_t *body)
 {
-    const struct wire_query *query = NULL;
+    const struct wire_query *query = (const void *)body;
     const char *why = NULL;
     struct bytes out = {0};
     if (header->type == WIRE_TIME) {
         fake_reply(node, link, header, SLUICE_OK, 0, NULL, 0);
         return;
     }
-    cr_assert_eq(wire_query_read(body, header->body_size, &query, &why), SLUICE_OK, "%s", why);
+    cr_assert_eq(query_decode(header->type, body, header->body_size, &(struct query){0}, &why), SLUICE_OK, "%s", why);
     cr_assert(header->type == WIRE_HISTORY && (query->flags & WIRE_QUERY_RANGE) && query->at == query->time_to);
     if (whole_after != 0 && query->time_from <= whole_after) {
         fake_reply_after(node, link, header, SLUICE_GONE, 0, whole_after, "gone", 4);

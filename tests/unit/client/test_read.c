@@ -1,5 +1,7 @@
 /* Reads of one key and of many: the right question to the right node, and answers that hang together. */
 #include "api/sluice_removal.h"
+#include "protocol/query/layout__.h"
+#include "protocol/query/query.h"
 #include "tests/unit/client/fake.h"
 
 static struct wire_query asked;
@@ -10,9 +12,9 @@ static uint16_t reader;
 
 static const struct wire_query *note(const struct fake *node, const struct wire_header *header, const uint8_t *body)
 {
-    const struct wire_query *query = NULL;
+    const struct wire_query *query = (const void *)body;
     const char *why = NULL;
-    cr_assert_eq(wire_query_read(body, header->body_size, &query, &why), SLUICE_OK, "%s", why);
+    cr_assert_eq(query_decode(header->type, body, header->body_size, &(struct query){0}, &why), SLUICE_OK, "%s", why);
     asked = *query;
     asked_header = *header;
     snprintf(asked_key, sizeof(asked_key), "%.*s", (int)query->key_size, wire_query_key(query));

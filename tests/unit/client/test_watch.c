@@ -1,5 +1,7 @@
 /* Watches: nothing is missed and nothing repeated from a cursor on, whoever dies on the way. */
 #include "client/watch/watch__.h"
+#include "protocol/query/layout__.h"
+#include "protocol/query/query.h"
 #include "tests/unit/client/fake.h"
 #include "tests/unit/seed.h"
 
@@ -90,7 +92,7 @@ static void start_stream(struct fake *node, struct fabric_link *link, const stru
 
 static void serve(struct fake *node, struct fabric_link *link, const struct wire_header *header, const uint8_t *body)
 {
-    const struct wire_query *query = NULL;
+    const struct wire_query *query = (const void *)body;
     const char *why = NULL;
     struct shard *shard = &shards[header->shard];
     if (header->type == WIRE_CANCEL) {
@@ -109,7 +111,7 @@ static void serve(struct fake *node, struct fabric_link *link, const struct wire
         return;
     }
     cr_assert_eq(header->type, WIRE_WATCH);
-    cr_assert_eq(wire_query_read(body, header->body_size, &query, &why), SLUICE_OK, "%s", why);
+    cr_assert_eq(query_decode(header->type, body, header->body_size, &(struct query){0}, &why), SLUICE_OK, "%s", why);
     watches_asked++;
     last_query[header->shard] = *query;
     if (query->epoch != 0 && query->epoch != shard->epoch)

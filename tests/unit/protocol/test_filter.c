@@ -57,27 +57,3 @@ Test(filter, what_could_never_match_is_refused_in_words)
     const struct sluice_filter nothing = {.no_puts = true, .no_deletes = true}, none = {.size_min = 5, .size_end = 5};
     cr_assert(sluice_filter_error(&nothing) != NULL && sluice_filter_error(&none) != NULL);
 }
-
-Test(filter, a_query_carries_it_whole_and_one_without_means_everything)
-{
-    struct {
-        struct wire_query query;
-        char text[16];
-    } sent = {.query = {.version = 1, .key_size = 3, .after_size = 7}};
-    const struct sluice_filter filter = {
-        .no_deletes = true, .size_min = 5, .size_end = 9, .content_type = "image/*", .content_type_size = 7};
-    struct sluice_filter read;
-    memcpy(sent.text, "keyimage/*", 10);
-    sluice_filter_write(&filter, &sent.query);
-    sluice_filter_read(&sent.query, &read);
-    cr_assert(read.no_deletes && !read.no_puts && read.size_min == 5 && read.size_end == 9);
-    cr_assert(read.content_type_size == 7 && memcmp(read.content_type, "image/*", 7) == 0);
-
-    /* Older clients leave the fields as they are for other queries. */
-    static const uint64_t lengths[] = {0, UINT64_MAX};
-    for (size_t i = 0; i < 2; i++) {
-        const struct wire_query query = {.version = 1, .length = lengths[i]};
-        sluice_filter_read(&query, &read);
-        cr_assert(wants(&read, 0, "") && wants(&read, UINT64_MAX, "a/b") && sluice_filter_wants(&read, true, 0, "", 0));
-    }
-}

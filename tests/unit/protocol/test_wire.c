@@ -193,35 +193,6 @@ Test(wire, a_header_tells_another_protocol_version_and_size)
     cr_assert_eq(wire_header_read(&header, sizeof(header), &out, &why), SLUICE_INVALID);
 }
 
-Test(wire, a_query_is_exactly_as_long_as_its_parts)
-{
-    struct {
-        struct wire_query query;
-        char text[16];
-    } built = {.query = {.version = 1, .kind = WIRE_PATTERN_GLOB, .key_size = 6, .after_size = 4},
-               .text = "farm/*last"};
-    size_t size = sizeof(built.query) + 10;
-    const struct wire_query *out = NULL;
-    const char *why = NULL;
-    cr_assert_eq(wire_query_read(&built, size, &out, &why), SLUICE_OK, "%s", why);
-    cr_assert_eq(memcmp(wire_query_key(out), "farm/*", 6), 0);
-    cr_assert_eq(memcmp(wire_query_after(out), "last", 4), 0);
-    for (size_t left = 0; left < size; left++) {
-        void *copy = exactly(&built, left);
-        cr_assert_eq(wire_query_read(copy, left, &out, &why), SLUICE_INVALID);
-        free(copy);
-    }
-    cr_assert_eq(wire_query_read(&built, size + 1, &out, &why), SLUICE_INVALID);
-    uint8_t *copy = exactly(&built, size);
-    for (size_t bit = 0; bit < size * 8; bit++) {
-        copy[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        if (wire_query_read(copy, size, &out, &why) == SLUICE_OK)
-            cr_assert_eq(sizeof(*out) + out->key_size + out->after_size, size);
-        copy[bit / 8] ^= (uint8_t)(1u << bit % 8);
-    }
-    free(copy);
-}
-
 static size_t add_record(uint8_t *at, const char *key, const char *value)
 {
     const struct wire_record record = {

@@ -7,6 +7,7 @@
 
 #include "core/base/crc.h"
 #include "core/versions/replication/export.h"
+#include "protocol/query/layout__.h"
 
 struct small small;
 

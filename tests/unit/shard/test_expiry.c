@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/versions/versions__.h"
+#include "protocol/query/layout__.h"
 #include "protocol/release.h"
 #include "tests/unit/shard/stalls.h"
 

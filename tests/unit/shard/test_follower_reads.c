@@ -91,7 +91,7 @@ static uint32_t read_corrupt_index(uint16_t id)
 {
     struct small_link link = {0};
     read__leave_it(small_replica(id), &link, &(struct wire_header){.type = WIRE_GET, .request_id = 1, .shard = 1},
-                   &(struct wire_query){.version = 1}, false);
+                   &(struct query){.kind = QUERY_GET}, false);
     cr_assert_eq(link.replies, 1);
     return link.header.status;
 }

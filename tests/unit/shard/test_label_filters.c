@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/query/layout__.h"
 #include "tests/unit/shard/small.h"
 
 #define WRITES 40u

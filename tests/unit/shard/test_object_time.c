@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "protocol/map/map.h"
+#include "protocol/query/layout__.h"
 #include "tests/unit/shard/small.h"
 
 #define LATENESS (100 * SMALL_MS)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/versions/delta.h"
+#include "protocol/query/layout__.h"
 #include "tests/unit/shard/small.h"
 
 static void start(void)

@@ -6,6 +6,7 @@
 
 #include "core/base/crc.h"
 #include "core/shard/machine/machine.h"
+#include "protocol/query/layout__.h"
 #include "protocol/release.h"
 #include "tests/unit/shard/small.h"
 

@@ -5,6 +5,7 @@
 
 #include "core/versions/cold/store__.h"
 #include "core/versions/versions__.h"
+#include "protocol/query/layout__.h"
 #include "tests/unit/shard/small.h"
 
 #define ROUNDS_PER_MS 8u /* of small_run */

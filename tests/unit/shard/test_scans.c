@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "protocol/list_progress.h"
+#include "protocol/query/layout__.h"
 #include "protocol/retained.h"
 #include "protocol/series/series.h"
 #include "tests/unit/shard/small.h"

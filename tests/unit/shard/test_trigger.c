@@ -2,6 +2,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
+#include "protocol/query/layout__.h"
 #include "tests/unit/shard/small.h"
 
 static void start(void)

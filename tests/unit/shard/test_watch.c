@@ -5,6 +5,7 @@
 
 #include "core/shard/read/read__.h"
 #include "core/versions/memory.h"
+#include "protocol/query/layout__.h"
 #include "tests/unit/shard/small.h"
 
 #define WATCHES 300u
@@ -136,9 +137,12 @@ Test(watch, what_sleeps_costs_no_rounds)
 Test(watch, what_a_filter_leaves_out_is_not_sent)
 {
     static const char text[] = "cow/*";
-    const struct sluice_filter filter = {.no_deletes = true, .size_min = 3, .size_end = 6};
-    struct wire_query query = {.version = 1, .kind = WIRE_PATTERN_PREFIX, .key_size = 3};
-    sluice_filter_write(&filter, &query);
+    struct wire_query query = {.version = 1,
+                               .kind = WIRE_PATTERN_PREFIX,
+                               .key_size = 3,
+                               .at = WIRE_WATCH_NO_DELETES,
+                               .offset = 3,
+                               .length = 3};
     send(&watches[0], WIRE_WATCH, &query, text);
     query.after_size = 2; /* a type that nothing has */
     query.key_size = 3;
