@@ -2,12 +2,11 @@
 """Compares the HTTP throughput of this gateway, with one and more threads, with that of the released gateway.
 
 All gateways use the same node, and take turns in every round, in rotating order. The released programs come from
-SLUICE_RELEASED_OPTIMIZED or from `scripts/released --optimized`."""
+`scripts/released --optimized d1baca53`."""
 
 import argparse
 import contextlib
 import json
-import os
 import pathlib
 import statistics
 import subprocess
@@ -62,9 +61,9 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--threads", type=int, nargs="+", default=[1, 2])
     options = parser.parse_args()
-    released = pathlib.Path(os.environ.get("SLUICE_RELEASED_OPTIMIZED", BUILD / "released-optimized/build"))
+    released = BUILD / "released-optimized-d1baca53/build"
     if not (released / "sluice-gateway").exists():
-        sys.exit(f"the released commit is not built in {released}; run scripts/released --optimized")
+        sys.exit(f"the released commit is not built in {released}; run scripts/released --optimized d1baca53")
     with Cluster(nodes=1) as cluster, contextlib.ExitStack() as stack:
         client = cluster.http()
         # A volatile pool keeps the disk out of the measurement.

@@ -3,7 +3,7 @@
 
     SLUICE_BUILD=build tests/bench/guarantees.py [--rounds N] [--released BUILD]
 
-stages: five relay lambdas on a volatile pool, against the released commit (`scripts/released --optimized` builds it).
+stages: five relay lambdas on a volatile pool, against the last release (`scripts/released --optimized d1baca53` builds it).
 state: a counter per key in C, against a lambda that puts one object per event. Both write to persistent pools.
 """
 
@@ -64,7 +64,7 @@ def stages(released: pathlib.Path, nodes: int, fabric: str, shards: int, rounds:
                 upload(cluster, build / "lambdas/relay.so", f"stage{stage}", {"from": f"in/{stage}/", "to": f"in/{stage + 1}/"})
             return tool(cluster, "stages", 300, "in", STAGES)["p50_us"]
 
-    report(f"stages, {nodes} nodes, {fabric}, {shards} shards", "us", "at most 1.3", rounds, lambda: latency(BUILD), lambda: latency(released))
+    report(f"stages, {nodes} nodes, {fabric}, {shards} shards", "us", "at most 1.1", rounds, lambda: latency(BUILD), lambda: latency(released))
 
 
 def state(nodes: int, fabric: str, rounds: int) -> None:
@@ -92,7 +92,7 @@ def state(nodes: int, fabric: str, rounds: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--released", type=pathlib.Path, default=BUILD / "released-optimized/build")
+    parser.add_argument("--released", type=pathlib.Path, default=BUILD / "released-optimized-d1baca53/build")
     options = parser.parse_args()
     for nodes, fabric in LAYOUTS:
         stages(options.released.resolve(), nodes, fabric, 4, options.rounds)

@@ -26,7 +26,7 @@ from typing import Any
 addsitedir(str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 from harness import Cluster, Process, free_ports
-from mount_kit import MIB, Mount, Server, Store, wait_for_level, why_not_mountable
+from mount_kit import MIB, Mount, Server, Store, why_not_mountable
 from waiting import wait_for
 
 CURL_TARGET = 0.7
@@ -58,7 +58,6 @@ def report(what: str, ratios: list[float], met: bool, figures: str) -> None:
 @contextlib.contextmanager
 def new_cluster(options: argparse.Namespace) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(dir=options.disk) as folder, Cluster(nodes=options.nodes, directory=pathlib.Path(folder).resolve()) as cluster:
-        wait_for_level(cluster)
         if options.nodes > 1:
             cluster.wait_for_preferred_leaders()
         yield cluster

@@ -65,7 +65,6 @@ def beside_lambda(stateful: bool | None, seconds: float) -> tuple[float, float]:
     """Returns the cores that the nodes use while the team is idle, and the seconds that its work takes."""
     with Cluster(nodes=3) as cluster:
         http = cluster.http()
-        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
         for pool, shards in (("team", 1), ("seeds", 3), ("full", 1)):
             make_pool(cluster, pool, shards=shards)
         set_quota(http, "full", bytes=0)

@@ -59,7 +59,7 @@ def store(build: pathlib.Path, folder: pathlib.Path) -> Iterator[int]:
                                  "--history-ms-min", "1000"], folder / "log")
     process.start()
     try:
-        wait_for(lambda: Http(port).call("GET", "/v1/cluster").json["level"] > 1, 30, "the store does not start")
+        wait_for(lambda: Http(port).call("GET", "/readyz").status == 200, 30, "the store does not start")
         run_cli("pool", "put", "chain", "--kind", "volatile", "--history-age", "1s", url=f"http://127.0.0.1:{port}", build=build)
         yield port
     finally:
@@ -82,7 +82,7 @@ def measure(port: int, frame: bytes, seconds: float) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--release", default="dc834382", help="the released commit to compare with")
+    parser.add_argument("--release", default="d1baca53", help="the released commit to compare with")
     parser.add_argument("--against", type=pathlib.Path, help="a build folder to use instead of building that commit")
     parser.add_argument("--bytes", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=21)

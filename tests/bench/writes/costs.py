@@ -65,7 +65,7 @@ def latency(options: Options) -> Iterator[Line]:
         for each in (ours, released):
             each.cluster.wait_for_preferred_leaders()
         turns = alternate(options.rounds, {name: lambda each=each: each.load(bytes=KIB, depth=1, warm=0.2, seconds=options.seconds) for name, each in (("ours", ours), ("released", released))})
-    yield Line("Volatile put p50 over shm, against the previous release", *([turn["p50_us"] for turn in each] for each in turns.values()), unit=" µs", at_most=0.5,
+    yield Line("Volatile put p50 over shm, against the first release", *([turn["p50_us"] for turn in each] for each in turns.values()), unit=" µs", at_most=0.5,
                note="p99: {:,.0f} µs against {:,.0f} µs".format(*(statistics.median(turn["p99_us"] for turn in each) for each in turns.values())))
 
 

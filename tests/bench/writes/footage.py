@@ -61,7 +61,7 @@ def single_puts(options: Options) -> Iterator[Line]:
             turns = alternate(options.rounds, {name: functools.partial(each.load, prefix=prefix, bytes=20 << 10, depth=1, seconds=options.seconds)
                                                for name, each in (("ours", ours), ("released", released))})
             own, earlier = ([turn["p50_us"] for turn in each] for each in turns.values())
-            yield Line(f"Single puts of 20 KiB, {prefix[:-1]} pool, p50, against the release", own, earlier, unit=" µs", at_most=1)
+            yield Line(f"Single puts of 20 KiB, {prefix[:-1]} pool, p50, against the release", own, earlier, unit=" µs", at_most=1.1)
 
 
 ROWS: dict[str, Row] = {f"h264-{megabits}M": functools.partial(video, megabits=megabits) for megabits in (1, 4)}

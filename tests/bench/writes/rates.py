@@ -106,7 +106,7 @@ def persistent_puts(options: Options) -> Iterator[Line]:
         for each in (ours, released):
             each.pool(PREFIX, kind="persistent")
         turns = replicated_turns(options, {"the release": released, "ours": ours, "Redis": redis}, 3 * options.seconds)
-    yield line(PERSISTENT.name, turns, "ours", "the release", 2)
+    yield line(PERSISTENT.name, turns, "ours", "the release", 0.9)
     yield line(PERSISTENT.name, turns, "ours", "Redis", 1.2)
 
 
@@ -121,7 +121,7 @@ def puts_with_retention(options: Options) -> Iterator[Line]:
         for each in (ours, released):
             each.pool(PREFIX, kind="persistent", retention={"count": 10})
         turns = alternate(options.rounds, {"ours": lambda: turn(ours), "the release": lambda: turn(released)})
-    yield line(f"{PERSISTENT.name}, with retention", turns, "ours", "the release", 2)
+    yield line(f"{PERSISTENT.name}, with retention", turns, "ours", "the release", 0.9)
 
 
 def volatile_puts(options: Options) -> Iterator[Line]:

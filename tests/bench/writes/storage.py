@@ -92,7 +92,7 @@ def cold(options: Options) -> Iterator[Line]:
     with servers.released(options, nodes=1) as released, servers.sluice(options, nodes=1) as ours:
         spans = prepare(ours), prepare(released)
         turns = alternate(options.rounds, {"ours": lambda: turn(ours, spans[0]), "released": lambda: turn(released, spans[1])})
-    for name, what, most in (("get", "Cold get of 1 KiB, p50", 2), ("scan", "Cold scan of one sensor, per version", None)):
+    for name, what, most in (("get", "Cold get of 1 KiB, p50", 1.1), ("scan", "Cold scan of one sensor, per version", None)):
         yield Line(f"{what}, against the release", [each[name] for each in turns["ours"]], [each[name] for each in turns["released"]], " µs", at_most=most)
 
 

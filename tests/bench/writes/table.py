@@ -24,7 +24,7 @@ class Options:
     peers: Sequence[str] = ()
     keys: int = 0
     key_value_bytes: int = 0
-    release: str = "67483e2b"  # the targets are set against this one
+    release: str = "d1baca53"  # today's load generator does not work with earlier ones
 
 
 @dataclasses.dataclass
