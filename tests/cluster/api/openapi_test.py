@@ -849,23 +849,10 @@ def guarded(cluster):
 
 def recovery():
     with Cluster(nodes=2) as cluster:
-        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the nodes do not agree on a level")
         cluster.nodes[2].kill()
         cluster.wait_for(lambda: not cluster.status()["nodes"][0]["peers"][0]["connected"], 20, "node 2 is not missed")
         call(cluster.http_port, "GET", "/v1/cluster", 200)
         call(cluster.http_port, "POST", "/v1/cluster/recover", 200, b'{"keep":[1],"generation":0}', JSON)
-
-
-def below_the_level():
-    cluster = Cluster(nodes=3)
-    del cluster.nodes[3]  # the level waits for this founder
-    try:
-        cluster.start(wait=False).wait_ready()
-        for method in ("POST", "DELETE"):
-            call(cluster.http_port, method, "/v1/cluster/balancing", 409)
-        call(cluster.http_port, "PUT", "/v1/uploads/model?step=try&upload=3" + "0" * 31, 409)
-    finally:
-        cluster.__exit__(None, None, None)
 
 
 def long_targets(port):
@@ -905,6 +892,5 @@ def test_the_gateway_gives_every_documented_response_and_no_other():
             tokens(port, cluster.http_port)
             refused_mirror(cluster.http_port, port)
     recovery()
-    below_the_level()
     missing()
     assert not problems, "\n".join(problems)
