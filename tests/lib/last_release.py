@@ -9,7 +9,7 @@ from folders import ROOT
 
 SETTINGS = "tests/released/exceptions.toml"
 FOLDERS = ("tests/cluster", "tests/site")
-KINDS = ("tests", "long", "files", "constants", "open_tmp_path")
+KINDS = ("tests", "long", "files", "constants", "open_tmp_path", "edits")
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess:
@@ -28,16 +28,32 @@ def commit() -> str:
     return settings()["commit"]
 
 
-def exceptions(kind: str) -> dict[str, str]:
-    """The reason for each exception of one of the KINDS."""
-    found = {}
-    for entry in settings().get("exception", []):
-        if not entry.get("reason") or not any(entry.get(each) for each in KINDS) or set(entry) - {"reason", "release", *KINDS}:
-            raise SystemExit(f"{SETTINGS}: an exception needs a reason and one of {', '.join(KINDS)}, and may have a release; found {entry}")
+def entries() -> list[dict]:
+    found = settings().get("exception", [])
+    for entry in found:
+        if not entry.get("reason") or not any(entry.get(each) for each in KINDS) or set(entry) - {"reason", "release", "arguments", *KINDS}:
+            raise SystemExit(f"{SETTINGS}: an exception needs a reason and one of {', '.join(KINDS)}, and may have a release and arguments; found {entry}")
         if entry.get("release", commit()) != commit():
             raise SystemExit(f"{SETTINGS}: the last release is {commit()}; delete the exceptions for {entry['release']}")
-        found |= dict.fromkeys(entry.get(kind, []), " ".join(entry["reason"].split()))
     return found
+
+
+def exceptions(kind: str) -> dict[str, str]:
+    """The reason for each exception of one of the KINDS. A test with `arguments` is not skipped, and so not among them."""
+    return {name: " ".join(entry["reason"].split()) for entry in entries() if "arguments" not in entry for name in entry.get(kind, [])}
+
+
+def rewrites() -> dict[str, list[list[str]]]:
+    """For each test, the regular expressions and replacements to apply to the CLI's arguments."""
+    found: dict[str, list[list[str]]] = {}
+    for entry in entries():
+        for name in entry["tests"] if "arguments" in entry else ():
+            found.setdefault(name, []).extend(entry["arguments"])
+    return found
+
+
+def edits() -> list[dict[str, str]]:
+    return [edit for entry in entries() for edit in entry.get("edits", [])]
 
 
 @functools.cache

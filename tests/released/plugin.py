@@ -5,6 +5,7 @@ import importlib
 import json
 import os
 import pathlib
+import re
 import tempfile
 from site import addsitedir
 
@@ -35,6 +36,25 @@ def tmp_path(request, tmp_path):
         yield pathlib.Path(folder)
 
 
+@pytest.fixture(autouse=True)
+def rewritten_arguments(request, monkeypatch):
+    """Applies an upgrade step to the commands of one test. Arguments can contain spaces, so a space in a rule stands for their separator."""
+    rules = [rule for pattern, rules in EXCEPTIONS["rewrites"].items() if matches(pattern, request.node) for rule in rules]
+    if not rules:
+        return
+    module = importlib.import_module("sluice_cli")
+    start_cli = module.start_cli
+
+    def start(*arguments, **options):
+        line = "\0".join(os.fsdecode(each) if isinstance(each, bytes) else str(each) for each in arguments)
+        for old, new in rules:
+            line = re.sub(old.replace(" ", "\0"), new.replace(" ", "\0"), line)
+        return start_cli(*line.split("\0"), **options)
+
+    for importer in module, request.module:
+        monkeypatch.setattr(importer, "start_cli", start, raising=False)
+
+
 class ExceptedFile(pytest.Module):
     """It is not imported, because it may need what today's Python packages no longer have."""
 
@@ -62,11 +82,11 @@ def matches(pattern, item):
 def pytest_collection_modifyitems(config, items):
     """It sees all tests of the given files, before pytest selects by marks and names."""
     whole_files = collected - {argument.partition("::")[0] for argument in config.args if "::" in argument}
-    for pattern, reason in EXCEPTIONS["tests"].items():
+    for pattern, reason in (dict.fromkeys(EXCEPTIONS["rewrites"]) | EXCEPTIONS["tests"]).items():
         matching = [item for item in items if matches(pattern, item)]
         if not matching and pattern.partition("::")[0] in whole_files:
             raise pytest.UsageError(f"tests/released/exceptions.toml: {pattern} matches no test")
-        for item in matching:
+        for item in matching if reason else ():
             item.add_marker(pytest.mark.skip(reason=PREFIX + reason))
     for item in items:
         if item.nodeid.startswith(tuple(EXCEPTIONS["long"])):

@@ -99,6 +99,18 @@ def test_an_exception_counts_as_a_skip_with_its_reason(checkout, pattern, count)
 
 
 @pytest.mark.deep
+def test_an_upgrade_step_is_applied_to_a_file_or_to_the_commands_of_a_test(checkout):
+    checkout.write("build/sluice", '#!/bin/sh\necho "$2"\n')
+    exception = f"""reason = 'on purpose'
+edits = [{{file = '{FILE}', old = 'subprocess.check_output(BUILD / "program", text=True)', new = '__import__("sluice_cli").run_cli("get", "a b").stdout'}}]
+"""
+    command = "tests/released/run", f"{FILE}::test_program"
+    assert checkout.run(*command, exception=exception)[1] == "0 passed, 1 failed, 0 skipped"
+    exception += f"arguments = [['^get ', 'get moo ']]\ntests = ['{FILE}::test_program']"
+    assert checkout.run(*command, exception=exception)[1] == "1 passed, 0 failed, 0 skipped"
+
+
+@pytest.mark.deep
 def test_a_folder_can_be_left_to_the_long_suite(checkout):
     exception = "reason = 'slow'\nlong = ['tests/cluster/group/']"
     assert checkout.run("scripts/test", "--deep", exception=exception)[:2] == (0, "0 passed, 0 failed, 0 skipped")
@@ -112,6 +124,8 @@ def test_a_folder_can_be_left_to_the_long_suite(checkout):
     ("reason = 'x'\ntests = ['tests/cluster/test_none.py::*']", "has no such test file"),
     ("reason = 'x'\nlong = ['tests/cluster/none/']", "has no such test file or folder"),
     ("reason = 'x'\nfiles = ['none']", "none must exist"),
+    (f"reason = 'x'\nedits = [{{file = '{FILE}', old = 'none', new = ''}}]", "that contains 'none'"),
+    (f"reason = 'x'\narguments = [['a', 'b']]\ntests = ['{FILE}::test_none']", "test_none matches no test"),
     (f"tests = ['{FILE}']", "needs a reason"),
     (f"reason = 'x'\nrelease = 'earlier'\ntests = ['{FILE}']", "delete the exceptions for earlier"),
 ])
