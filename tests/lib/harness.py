@@ -163,8 +163,13 @@ class Cluster:
             self.wait_ready()
             # A majority takes writes, but most tests count on every node. One may never come.
             with contextlib.suppress(AssertionError):
-                self.wait_for(lambda: all(node["incarnation"] != "0" for node in self.status().get("nodes", ())), 5, "a node does not register")
+                self.wait_for(self.is_complete, 5, "a node does not register")
         return self
+
+    def is_complete(self):
+        """Whether all nodes have registered. A released cluster then rises from level 1."""
+        state = self.status()
+        return state.get("level") != 1 and all(node.get("incarnation") != "0" for node in state.get("nodes", ()))
 
     @functools.cached_property
     def url(self):
@@ -312,7 +317,7 @@ class Empty(Cluster):
 
     def wait_ready(self, seconds=20):
         def ready():
-            state = self.status()  # its level rises from 1 when all nodes have said what they understand
+            state = self.status()  # a released cluster starts at level 1
             return self.http(5).call("GET", "/readyz").status == 200 and all(shard["leader"] for shard in state["shards"]) and state["level"] > 1
         self.wait_for(ready, seconds, "the cluster is not ready")
 

@@ -44,12 +44,7 @@ def lambda_call(cluster, method, what, body=None):
     return cluster.http().call(method, f"/v1/lambdas/greet/{what}", None if body is None else json.dumps(body).encode(), Content_Type="application/json")
 
 
-def wait_level(cluster):
-    cluster.wait_for(lambda: cluster.status()["level"] >= 3, LOOP_S, "the nodes have not said what they understand")
-
-
 def try_canary(cluster, word, share, **config):
-    wait_level(cluster)
     answer = upload_lambda(cluster, "greet", GREET, config={"word": word, **config}, canary=share)
     assert answer.status == 201, f"{answer.status} {answer.body}"
     cluster.wait_for(lambda: status(cluster, "greet")["canary"]["state"] == "active", LOOP_S, "the canary is not active")
@@ -114,7 +109,6 @@ def kill_leader(cluster, key="hello/w0k1"):
 
 def share_rises(placement):
     with Cluster(nodes=3) as cluster:
-        wait_level(cluster)
         assert upload_lambda(cluster, "greet", GREET, config={"word": "v1"}, placement=placement).status == 201
         cluster.wait_for(lambda: status(cluster, "greet")["state"] == "active", LOOP_S, "it is not active")
         with Stretches(cluster) as farm:
@@ -164,7 +158,6 @@ def test_what_a_bad_canary_had_is_handled_when_it_is_dropped():
 
 def test_while_it_is_on_trial_nothing_else_comes_and_it_outlives_a_restart():
     with Cluster(nodes=1) as cluster:
-        wait_level(cluster)
         first = upload_lambda(cluster, "greet", GREET, config={"word": "v1"}, canary=0.5)
         assert first.status == 409 and "greet has no current version" in first.json["detail"], first.body
         assert upload_lambda(cluster, "greet", GREET, config={"word": "v1"}).status == 201

@@ -43,7 +43,6 @@ def patch(client, key, body, **headers):
 
 
 def install(cluster, **policy):
-    cluster.wait_for(lambda: cluster.status()["level"] >= 3, LOOP_S, "the nodes do not agree on a level that knows codecs")
     client = cluster.http()
     answer = upload_lambda(cluster, "tally", TALLY)
     assert answer.status == 201, f"{answer.status} {answer.body}"
@@ -214,7 +213,6 @@ def test_who_has_a_version_is_told_what_has_changed_since():
 def test_a_version_of_a_memory_that_was_lost_is_no_version_to_go_on_from():
     with Cluster(1) as cluster:
         client = cluster.http()
-        cluster.wait_for(lambda: cluster.status()["level"] >= 3, LOOP_S, "the node does not know of differences")
         assert client.call("PUT", "/v1/pools/lost", json.dumps({"kind": "volatile", "shards": 1}), Content_Type="application/json").status in (200, 201)
         assert client.put("lost/a", b"of the first life").status == 201
         cluster.nodes[1].kill(signal.SIGKILL)

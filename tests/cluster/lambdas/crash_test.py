@@ -19,11 +19,6 @@ def crashes(cluster):
     return count(cluster, "has crashed this node")
 
 
-def level(cluster):
-    """Below 3 a version is disabled without a word why."""
-    cluster.wait_for(lambda: cluster.status()["level"] >= 3, LOOP_S, "the nodes do not agree on level 3")
-
-
 def whole(cluster):
     """All nodes are there, with all that volatile pools hold."""
     def replicas():
@@ -51,7 +46,6 @@ def disabled(cluster, words):
 def test_one_node_pays_for_a_crash_and_what_else_there_is_goes_on():
     with Cluster(nodes=3) as cluster:
         client = cluster.http()
-        level(cluster)
         assert client.call("PUT", "/v1/pools/fleeting", b'{"kind":"volatile"}', Content_Type="application/json").status == 200
         put(client, "fleeting/one", b"still here", "fleeting")
         install(cluster)
@@ -84,7 +78,6 @@ def test_a_node_restarts_with_its_own_priority_and_processors():
 def test_what_crashed_runs_again_when_it_is_told_to():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
-        level(cluster)
         assert upload_lambda(cluster, "hostile", hostile(), isolation="inprocess").status == 201
         put(client, "in/a", b"null", "a")
         disabled(cluster, "SIGSEGV")
@@ -105,7 +98,6 @@ def test_a_process_that_ends_twice_over_the_same_event_is_not_ended_again():
     """_exit, or the kernel for want of memory: nothing in the process hears of it."""
     with Cluster(nodes=1) as cluster:
         node = cluster.nodes[1]
-        level(cluster)
         assert upload_lambda(cluster, "hostile", hostile(), isolation="inprocess").status == 201
         put(cluster.http(), "in/a", b"quit", "a")
         for _ in range(2):
@@ -119,7 +111,6 @@ def test_a_process_that_ends_twice_over_the_same_event_is_not_ended_again():
 def test_a_canary_that_crashes_is_dropped():
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
-        level(cluster)
         assert upload_lambda(cluster, "hostile", hostile(), isolation="process").status == 201
         answer = upload_lambda(cluster, "hostile", hostile(), isolation="inprocess", canary=0.9999)
         assert answer.status == 201, answer.body
@@ -140,7 +131,6 @@ def test_a_store_of_one_process_comes_back_by_itself():
             up = start_cli("up", "--data", unused.directory / "up", f"--http=127.0.0.1:{port}", f"--grpc=127.0.0.1:{grpc}", stdout=out, stderr=out)
         try:
             unused.wait_ready()
-            level(unused)
             put(unused.http(), "farm/cow", b"moo", "cow")
             assert upload_lambda(unused, "hostile", hostile(), isolation="inprocess").status == 201
             unused.http().put("in/a", b"null")

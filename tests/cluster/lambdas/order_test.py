@@ -36,7 +36,6 @@ def span(event, context):
 
 
 def install(cluster, name, file, order, **more):
-    cluster.wait_for(lambda: cluster.status()["level"] >= 3, LOOP_S, "the nodes do not agree on a level that knows orders")
     answer = upload_lambda(cluster, name, file, order=order, **more)
     assert answer.status == 201, f"{answer.status} {answer.body}"
     everywhere(cluster, name)

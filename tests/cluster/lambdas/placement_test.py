@@ -26,7 +26,6 @@ def look(event, context):
 
 
 def place(cluster, name, file, placement, **more):
-    cluster.wait_for(lambda: cluster.status()["level"] >= 3, LOOP_S, "the nodes do not agree on a level that knows placements")
     answer = upload_lambda(cluster, name, file, placement=placement, **more)
     assert answer.status == 201, f"{answer.status} {answer.body}"
     cluster.wait_for(lambda: [node["state"] for node in status(cluster, name)["nodes"]] == ["active"] * len(cluster.nodes), LOOP_S, f"{name} is not active everywhere")

@@ -71,7 +71,6 @@ def pausing(cluster, writers, what, action):
 @pytest.mark.deep
 def test_nodes_come_go_and_are_replaced_under_load_and_no_acknowledged_write_is_lost():
     with Growing(nodes=3, sluiced_options=("--segment-bytes", 4 << 20)) as cluster:
-        cluster.wait_for(lambda: cluster.status()["level"] >= 2, 20, "the nodes do not agree on a level")
         with Writers(cluster) as writers:
             def grow():
                 cluster.join(4)
@@ -192,7 +191,6 @@ def test_a_node_of_another_cluster_is_refused_on_both_sides_with_words():
         finally:
             stranger.kill()
         # A number that is in use is not given twice.
-        cluster.wait_for(lambda: cluster.status()["level"] >= 2, 20, "the nodes do not agree on a level")
         again = subprocess.run([BUILD / "sluiced", "--id", "2", "--data", cluster.directory / "again", "--listen", cluster.addresses[2] + "-again", "--join", cluster.addresses[1]],
                                capture_output=True, timeout=60, check=False)
         assert again.returncode == 1 and b"is a member already" in again.stderr and b"replace" in again.stderr, again.stderr

@@ -1,7 +1,7 @@
 import json
 
 import pytest
-from harness import Cluster, Empty, Http
+from harness import Empty, Http
 from transports import Grpc, Rest
 
 ROLES = ("metrics", "read", "write", "admin")
@@ -38,7 +38,6 @@ class Guarded(Empty):
 @pytest.fixture(scope="module")
 def store():
     with Guarded() as cluster:
-        Cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
         yield cluster
         assert cluster.gateway.running()
 

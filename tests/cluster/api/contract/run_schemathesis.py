@@ -11,7 +11,7 @@ import sys
 from site import addsitedir
 
 addsitedir(str(pathlib.Path(__file__).resolve().parents[3] / "lib"))
-from harness import BUILD, ROOT, Cluster, Empty
+from harness import BUILD, ROOT, Empty
 
 # Not checked: that the schemas accept exactly what the gateway does. They cannot express cursors or rules between
 # parameters, and the gateway takes null for a member that is left out.
@@ -25,7 +25,6 @@ GROUPS = ("^/v1/cluster/", "^/v1/lambda-keys", "^/v1/mirror", "^(?!/v1/cluster/|
 
 def run(paths):
     with Empty(nodes=1) as cluster:
-        Cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
         if paths == GROUPS[-1]:  # the document's examples name this lambda
             code = (BUILD / "lambdas/hello.so").read_bytes()
             assert cluster.http().call("POST", "/v1/lambdas?name=shapes", code).status == 201

@@ -6,7 +6,7 @@ import uuid
 
 import grpc
 from gateway_tools import Watch, gateway
-from harness import Cluster, Http
+from harness import BUILD, Cluster, Http
 from sluice_cli import run_cli
 
 ROOT = "root-token-0123456789"
@@ -17,12 +17,12 @@ def token_file(*entries):
 
 
 @contextlib.contextmanager
-def secured(cluster, *options, tokens=None):
+def secured(cluster, *options, tokens=None, build=BUILD):
     """A gateway that has read the stored tokens. `root` calls it with the file's admin token."""
     if tokens is None:
         tokens = cluster.directory / f"tokens-{uuid.uuid4().hex}.json"
         tokens.write_text(token_file())
-    with gateway(cluster, "--tokens", tokens, *options) as process:
+    with gateway(cluster, "--tokens", tokens, *options, build=build) as process:
         process.root = Caller(process, ROOT)
         Cluster.wait_for(lambda: process.root.call("GET", "/v1/tokens").status == 200, 20, "the tokens are not read")
         yield process

@@ -185,8 +185,6 @@ def test_a_unit_stays_until_it_is_removed(cluster):
 @pytest.mark.deep
 def test_a_replay_and_a_restore_keep_small_event_times_and_the_unit(tmp_path):
     with Empty(nodes=1) as source, Empty(nodes=1) as target:
-        for each in source, target:
-            Cluster.wait_for(lambda each=each: each.status()["level"] >= 4, 20, "the cluster level does not rise")
         put_pool(source, "clips", "ms")
         source.http().put("clips/a/frame", b"x", Sluice_Object_Time="5000")
         source.cli("replay", "clips/a/", "--prefix-to", "clips/b/", "--speed", "max")

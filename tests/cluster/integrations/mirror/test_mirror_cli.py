@@ -48,7 +48,6 @@ def stub():
 def store():
     """barn/ is mirrored into sites/north/. At the source time `then`, it had KEYS, each with the value "closed"."""
     with Empty(nodes=1) as cluster:
-        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
         with sluice.Client(cluster.url, timeout=60) as cluster.client:
             cluster.then = max(cluster.client.put(f"barn/{key}", "closed").time_ns for key in KEYS)
             cluster.client.delete("barn/b")

@@ -9,7 +9,7 @@ import uuid
 
 import pytest
 from harness import Cluster
-from mount_kit import Mount, Store, wait_for_level, why_not_mountable
+from mount_kit import Mount, Store, why_not_mountable
 from mount_proxy import Proxy
 
 
@@ -23,7 +23,6 @@ def mountable():
 def shared_cluster(mountable):
     """One node whose pools with a retention policy keep little history."""
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 300)) as cluster:
-        wait_for_level(cluster)
         yield cluster
 
 

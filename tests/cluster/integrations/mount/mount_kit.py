@@ -17,7 +17,7 @@ import urllib.parse
 from collections.abc import Iterator
 from typing import Any
 
-from harness import BUILD, Answer, Cluster, Http
+from harness import BUILD, Answer, Http
 from waiting import wait_for
 
 
@@ -177,10 +177,6 @@ class Store:
 
     def contents(self) -> dict[str, bytes | None]:
         return {name: self.get(name) for name in self.names()}
-
-
-def wait_for_level(cluster: Cluster) -> None:
-    wait_for(lambda: cluster.status()["level"] >= 4, 30, "the cluster level does not rise")
 
 
 @contextlib.contextmanager

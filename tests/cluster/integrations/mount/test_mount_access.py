@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from harness import Cluster
-from mount_kit import MIB, append, fails, listing, mapped, opened, wait_for_level
+from mount_kit import MIB, append, fails, listing, mapped, opened
 from quota_kit import set_quota
 from token_tools import secured
 from waiting import wait_for
@@ -181,7 +181,6 @@ def test_a_full_disk_of_the_store_is_enospc(small_disk, mount):
     cluster = Cluster(nodes=1, sluiced_options=("--segment-bytes", 8 * MIB))
     (cluster.directory / "node1").symlink_to(small_disk)
     with cluster:
-        wait_for_level(cluster)
         top = mount(port=cluster.http_port).path
         with fails(errno.ENOSPC):
             for number in range(100):

@@ -9,7 +9,7 @@ import time
 
 import pytest
 from harness import Cluster
-from mount_kit import MIB, Store, append, fails, listing, opened, wait_for_level
+from mount_kit import MIB, Store, append, fails, listing, opened
 from waiting import wait_for
 
 pytestmark = pytest.mark.deep
@@ -18,7 +18,6 @@ pytestmark = pytest.mark.deep
 @pytest.fixture
 def cluster(mountable, request):
     with Cluster(nodes=getattr(request, "param", 1)) as started:
-        wait_for_level(started)
         try:
             yield started
         finally:

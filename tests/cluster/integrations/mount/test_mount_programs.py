@@ -9,7 +9,7 @@ import shutil
 import pytest
 from harness import Busy, Cluster
 from kills import caught_up
-from mount_kit import MIB, listing, shell, wait_for_level
+from mount_kit import MIB, listing, shell
 from random_operations import compare, tree
 from waiting import wait_for
 
@@ -22,7 +22,6 @@ VICTIMS = itertools.cycle([1, 2, 3])
 @pytest.fixture(scope="module")
 def cluster(mountable):
     with Cluster(nodes=3) as started:
-        wait_for_level(started)
         yield started
 
 

@@ -106,7 +106,7 @@ class Site(Place):
     def start(self):
         for process in self.processes:
             process.start()
-        until(lambda: self.call("GET", "/v1/cluster").json["level"] >= 4, f"{self.name} does not reach level 4")
+        until(lambda: self.call("GET", "/v1/cluster").json["level"], f"{self.name} does not start")
         self.call("PUT", "/v1/objects/ready", b"1")
 
     def kill(self):

@@ -44,7 +44,7 @@ def test_a_slow_and_large_model_needs_no_option(tmp_path):
 def test_a_stored_bundle_keeps_its_limits(released_5, tmp_path):
     with Released(released_5) as mixed:
         mixed.wait_level(5)
-        assert upload(mixed, "old", PACKAGE) == "standard"
+        assert post(mixed, "old", archive({**lambda_files("old"), **PACKAGE})).status == 201
         mixed.cli("backup", tmp_path / "old")
         upgrade(mixed)
         works(mixed, "lambda", "config", "old", '{"watch": "old/a"}')

@@ -80,7 +80,7 @@ def test_a_result_of_level_6_has_no_record_and_its_cut_is_only_presumed_after_an
         before = check(client, "out/old", 1, "second", "mid/")[0]
         upgrade(cluster)
         client = cluster.http()
-        assert cause(client, "out/old") == before and before["run"] is None
+        assert cause(client, "out/old") == {**before, "run": None}
         assert "  no reads were recorded for this run\n" in cluster.cli("cause", "out/old").stdout
         witness(cluster, "second", "mid/", ["out/"], "mid/", {"sleep": 0}, cut="origin")
         old = check(client, "out/old", 1, "second", "mid/", "presumed_cut")[0]

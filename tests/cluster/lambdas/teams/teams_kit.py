@@ -102,7 +102,7 @@ class Teams(Empty):
 
         def ready():
             with contextlib.suppress(OSError):
-                return self["root"].call("GET", "/readyz").status == 200 and self["root"].call("GET", "/v1/cluster").json["level"] >= 4
+                return self["root"].call("GET", "/readyz").status == 200
 
         self.wait_for(ready, PATIENCE_S, "the gateway with tokens is not ready")
         return self

@@ -181,7 +181,6 @@ def test_a_node_that_starts_alone_with_a_wrong_clock_takes_no_time_from_a_client
 def test_a_step_while_a_single_node_is_down_expires_nothing_and_reads_work_after_the_step_back():
     with Clocked(1) as cluster:
         cluster.write_history()
-        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the level does not rise")
         first = cluster.served("PUT", "/v1/objects/kept/0", b"once", Idempotency_Key="once").json["version"]
         cluster.restart(offset=YEAR)
         assert cluster.lead() > YEAR - 5

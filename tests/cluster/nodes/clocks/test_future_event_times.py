@@ -11,7 +11,6 @@ TEN_YEARS_NS = 3650 * 86400 * 10**9
 
 def test_a_stray_event_time_affects_its_own_key_alone():
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 200)) as cluster:
-        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the level does not rise")
         http = cluster.http()
         policy = json.dumps({"shards": 1, "retention": {"count": 2}})
         assert http.call("PUT", "/v1/pools/barn", policy, Content_Type="application/json").status == 200

@@ -55,7 +55,7 @@ def dump(cluster):
 
 def wait_value(cluster, key, value):
     http = cluster.http()
-    cluster.wait_for(lambda: http.get(key).body == value, 30, f"{key} does not become {value!r}")
+    cluster.wait_for(lambda: http.get(key).body == value, 30, f"{key} does not become {value!r}", show=lambda: http.get(key).body)
 
 
 def assert_greets(cluster, name):

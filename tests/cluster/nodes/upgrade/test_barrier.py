@@ -6,9 +6,11 @@ import signal
 import grpc
 import pytest
 from harness import BUILD, Cluster
-from mixed import LEVEL, Released
+from mixed import LEVEL, RELEASES, Released
+from released_site import ReleasedSite
 
 STEP = "stop all nodes, upgrade them and start them all"
+each_old_release = pytest.mark.parametrize("release", [commit for commit, (level, _) in RELEASES.items() if level < 7], indirect=True)
 
 
 def stop_all(cluster):
@@ -46,10 +48,13 @@ def test_a_new_cluster_has_all_features_without_its_last_member():
         cluster.wait_for(lambda: all(shard["state"] == "ok" for shard in cluster.status()["shards"]), 60, "the last member does not join")
 
 
-@pytest.mark.deep
-@pytest.mark.parametrize("old", ["released", "released_6"])
-def test_every_interface_names_a_missing_member_which_can_then_be_removed(old, request, stubs):
-    with Released(request.getfixturevalue(old), nodes=3) as cluster:
+@each_old_release
+@pytest.mark.long_variants("67483e2b", "502ddcb5")
+def test_every_interface_names_a_missing_member_which_can_then_be_removed(release, stubs):
+    with Released(release.build, nodes=3) as cluster:
+        site = ReleasedSite(cluster, release)
+        cluster.nodes[3].kill()
+        cluster.wait_ready()
         assert cluster.http().put("farm/cow", b"moo").status == 201
         start_upgraded(cluster, 1, 2)
 
@@ -65,34 +70,38 @@ def test_every_interface_names_a_missing_member_which_can_then_be_removed(old, r
 
         cluster.cli("cluster", "remove", 3, "--force")
         wait_for_value(cluster)
+        site.check(cluster)
 
 
-def test_an_old_peer_and_an_old_gateway_get_nothing_until_the_last_node_is_upgraded(released_6):
-    with Released(released_6, nodes=3) as cluster:
+@each_old_release
+@pytest.mark.long_variants("67483e2b", "502ddcb5")
+def test_an_old_peer_and_an_old_gateway_get_nothing_until_the_last_node_is_upgraded(release):
+    with Released(release.build, nodes=3) as cluster:
+        site = ReleasedSite(cluster, release)
         assert cluster.http().put("farm/cow", b"moo").status == 201
         start_upgraded(cluster, 1, 2)
-        cluster.run(3, released_6 / "sluiced")
+        cluster.run(3, release.build / "sluiced")
         cluster.wait_for(lambda: "node 3 runs a release before 0.7.0" in cluster.log(1), 30, "the old peer is not reported")
         cluster.gateway.kill()
-        cluster.use(released_6).gateway.start()
+        cluster.use(release.build).gateway.start()
         cluster.wait_for(lambda: STEP in cluster.http().put("farm/cow", b"baa").json["detail"], 30, "an old gateway gets no reason")
 
         cluster.run(3, BUILD / "sluiced")
         cluster.gateway.kill()
         cluster.use(BUILD).gateway.start()
         wait_for_value(cluster)
+        site.check(cluster)
 
 
-@pytest.mark.deep
-@pytest.mark.parametrize("old", ["released", "released_6"])
-def test_a_node_does_not_convert_its_directory_beside_older_nodes(old, request):
-    build = request.getfixturevalue(old)
-    with Released(build, nodes=3) as cluster:
+@each_old_release
+@pytest.mark.long_variants("67483e2b", "502ddcb5")
+def test_a_node_does_not_convert_its_directory_beside_older_nodes(release):
+    with Released(release.build, nodes=3) as cluster:
         cluster.nodes[1].kill(signal.SIGTERM)
         before = cluster.digest(1)
         cluster.refused(1, f"runs a release before 0.7.0.*{STEP}")
         assert cluster.digest(1) == before
-        cluster.run(1, build / "sluiced")
+        cluster.run(1, release.build / "sluiced")
         cluster.wait_for(cluster.whole, 60, "the old program does not start again")
 
 

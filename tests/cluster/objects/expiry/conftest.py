@@ -8,11 +8,6 @@ class Store(Empty):
     def __init__(self, nodes=1, history_ms=200, options=()):
         super().__init__(nodes=nodes, sluiced_options=("--history-ms-min", history_ms, *options))
 
-    def __enter__(self):
-        super().__enter__()
-        self.wait_for(lambda: self.status()["level"] >= 4, 20, "the cluster level does not rise")
-        return self
-
     def keys(self, prefix):
         """None while retention overtakes the listing, or a shard has no leader."""
         answer = self.http().call("GET", f"/v1/objects?prefix={prefix}&limit=10000")

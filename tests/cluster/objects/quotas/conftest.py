@@ -6,5 +6,4 @@ from harness import Cluster
 def quota_store():
     """One node whose retention keeps little history. Each test uses a prefix of its own."""
     with Cluster(nodes=1, sluiced_options=("--history-ms-min", 300)) as cluster:
-        Cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
         yield cluster

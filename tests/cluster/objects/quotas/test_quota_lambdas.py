@@ -16,7 +16,6 @@ pytestmark = pytest.mark.deep
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
     with Cluster(nodes=1, sluiced_options=("--lambda-workers", 2)) as started:
-        started.wait_for(lambda: started.status()["level"] >= 4, 20, "the cluster level does not rise")
         for pool in ("team", "seeds", "full"):
             make_pool(started, pool, shards=1)
         set_quota(started.http(), "full", bytes=0)

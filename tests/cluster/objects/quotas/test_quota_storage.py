@@ -172,7 +172,6 @@ def test_a_lambda_at_the_limit_does_not_pile_up_its_results_in_memory(order):
     events = 40
     with Cluster(nodes=1, sluiced_options=("--lambda-workers", 2)) as cluster:
         http = cluster.http()
-        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
         make_pool(cluster, "seeds", shards=1)
         make_pool(cluster, "inflated", shards=1, kind="volatile")
         set_quota(http, "inflated", bytes=0)
@@ -189,7 +188,6 @@ def test_a_lambda_at_the_limit_does_not_pile_up_its_results_in_memory(order):
 def test_the_count_survives_failover_and_restarts():
     with Cluster(nodes=3) as cluster:
         http = cluster.http()
-        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
         set_quota(http, "farm", bytes=40_000)
         assert all(put(http, f"farm/{number % 30}").status < 300 for number in range(40))
         for stopped in ([cluster.leader_of("farm/0")], [1, 2, 3]):

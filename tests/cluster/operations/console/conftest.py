@@ -10,7 +10,6 @@ from harness import Empty
 def three_nodes():
     """Each test uses a prefix of its own. A test that stops a node starts its own cluster."""
     with Empty(nodes=3) as cluster:
-        cluster.wait_for(lambda: cluster.status()["level"] >= 4, 20, "the cluster level does not rise")
         yield cluster
 
 
