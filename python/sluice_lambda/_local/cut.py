@@ -67,7 +67,7 @@ class Reader:
         limit, cursor, gaps = FIRST_PAGE, None, "prefix" in query
         while True:
             try:
-                page = self.client._source.as_known(known)._page(path, {**query, "limit": limit, "cursor": cursor}, gaps)
+                page = self.client._source.as_known(known)._get(path, {**query, "limit": limit, "cursor": cursor, "gaps": gaps or None}, {}, _http.read_json)
             except sluice.NotFound:
                 if cursor is None:
                     return
