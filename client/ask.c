@@ -322,7 +322,8 @@ void ask__route(struct ask *self)
         return;
     }
     if (barrier_holds(client->map) && (self->target == ASK_KEY || self->shard != MAP_GROUP)) {
-        if (bears_refusal(self, clock_monotonic_ns()))
+        const uint64_t now = clock_monotonic_ns();
+        if (self->stream || (now < client->barrier_until_ns && bears_refusal(self, now)))
             wait_a_little(self);
         else
             verdict_later(self, SLUICE_UNAVAILABLE, client->barrier);

@@ -24,7 +24,6 @@
 #define CLIENT_TIMEOUT_MS_MAX     60000u
 #define CLIENT_IN_FLIGHT_MAX      4096u
 #define CLIENT_DETAIL_BYTES       640u
-#define BARRIER_WAIT_NS           (3 * NS_PER_S) /* for the upgrade barrier to be lifted */
 #define CLIENT_NEVER              UINT64_MAX
 
 /* --- Lists: circular, intrusive, an item can leave without knowing which list it is in --------------------------- */
@@ -161,6 +160,7 @@ struct sluice_client {
 
     struct map *map;                  /* NULL: not known yet */
     char barrier[BARRIER_TEXT_BYTES]; /* empty, or why that map is behind the upgrade barrier */
+    uint64_t barrier_until_ns;        /* requests wait for the barrier until then: that map may be a replayed one */
     uint32_t map_crc;
     size_t map_size;
     uint64_t maps_taken;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/client__.h"
 
@@ -88,12 +89,10 @@ static bool is_barred(const struct job *self)
     return barrier_holds(self->client->map) && !self->passes_barrier;
 }
 
-/* The last node of an upgrade may be about to register, so the job waits for a while. The reason must still reach a
- * caller that has the same deadline, as over gRPC. */
+/* The reason must reach a caller that has the same deadline, as over gRPC. */
 static void await_barrier(struct job *self)
 {
-    const uint64_t wait_ns = job__left_ns(self) / 4 * 3;
-    const uint64_t until_ns = clock_monotonic_ns() + (wait_ns < BARRIER_WAIT_NS ? wait_ns : BARRIER_WAIT_NS);
+    const uint64_t until_ns = MIN(self->deadline_ns - job__left_ns(self) / 4, self->client->barrier_until_ns);
     (void)snprintf(self->detail, sizeof(self->detail), "%s", self->client->barrier);
     if (!self->verdict.armed || until_ns < self->verdict.at_ns)
         timer__set(&self->client->timers, &self->verdict, until_ns);

@@ -14,6 +14,7 @@
 #define DELAY_MAX_MS      100u
 #define NO_QUORUM_LONG_NS NS_PER_S /* an election, or nodes that have only just started, are over by then */
 #define PROBE_TIMEOUT_NS  NS_PER_S
+#define BARRIER_WAIT_NS   (3 * NS_PER_S)
 #define MAP_AGAIN_MS_MIN  10u
 #define MAP_AGAIN_MS_MAX  5000u
 
@@ -500,6 +501,8 @@ static bool install(struct sluice_client *self, struct map *map)
     self->barrier[0] = '\0';
     if (barrier_holds(map))
         barrier_explain(map, self->barrier);
+    if (old_map == NULL)
+        self->barrier_until_ns = clock_monotonic_ns() + BARRIER_WAIT_NS;
     self->maps_taken++;
     self->affinities = affinities;
     self->routes = routes;

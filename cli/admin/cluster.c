@@ -6,6 +6,7 @@
 #include "cli/admin/scrub.h"
 #include "cli/common/http.h"
 #include "core/base/address.h"
+#include "protocol/map/barrier.h"
 
 #define NODE_MAX 63
 
@@ -226,6 +227,11 @@ static void show_outage(const json_t *json)
 /* While releases are mixed: who understands more than the cluster does yet. */
 static void show_rollout(const json_t *json)
 {
+    char barrier[BARRIER_TEXT_BYTES];
+    if (barrier_explain_status(json, barrier)) {
+        printf("\n%s\n", barrier);
+        return;
+    }
     json_int_t level = json_integer_value(json_object_get(json, "level"));
     struct bytes ahead = {0};
     char scratch[CLI_NUMBER_BYTES];

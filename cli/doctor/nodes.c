@@ -201,20 +201,9 @@ static long long highest_level(const json_t *node)
 /* False: the cluster is behind the upgrade barrier. */
 static bool check_barrier(struct findings *out, const json_t *status)
 {
-    const long long level = member_number(status, "level");
-    if (level == 0 || level >= BARRIER_LEVEL)
-        return true;
     char text[BARRIER_TEXT_BYTES];
-    uint64_t behind = 0;
-    size_t i;
-    const json_t *node;
-    json_array_foreach(json_object_get(status, "nodes"), i, node)
-    {
-        if (!member_is(node, "membership", "gone") && !member_is(node, "membership", "joining") &&
-            highest_level(node) < BARRIER_LEVEL)
-            behind |= node_bit(member_number(node, "id"));
-    }
-    barrier_describe((uint32_t)level, behind, text);
+    if (!barrier_explain_status(status, text))
+        return true;
     findings_add(out, FINDING_FAILURE, "versions", "%s", text);
     findings_advise(out, "No data is lost meanwhile. See \"Upgrades\" in the manual.");
     return false;

@@ -266,15 +266,11 @@ static void cut_known(struct cut *cut, const struct reply *failed)
     begin(self);
 }
 
-/* A client's first map may be one that a node is still replaying, so a watch that has waited for it waits a little
- * longer. Any other ends soon: it has no deadline, before which the caller would need the reason. */
 static void await_barrier(struct sluice_watch *self)
 {
-    const uint64_t now = clock_monotonic_ns();
-    const bool is_first = self->barred_ns == 0; /* the caller may be starting it, and expects no event yet */
-    if (is_first)
-        self->barred_ns = now;
-    if (is_first || (self->precedes_map && now - self->barred_ns < BARRIER_WAIT_NS))
+    const bool is_first = !self->barred; /* the caller may be starting it, and expects no event yet */
+    self->barred = true;
+    if (is_first || clock_monotonic_ns() < self->client->barrier_until_ns)
         retry_later(self);
     else
         watch__end(self, SLUICE_UNAVAILABLE, self->client->barrier);
@@ -464,7 +460,6 @@ static struct sluice_watch *watch_create(struct sluice_client *client, const cha
     struct sluice_watch *self = calloc(1, sizeof(*self));
     if (self == NULL)
         return NULL;
-    self->precedes_map = client->map == NULL;
     self->pattern = text__dup(pattern, size);
     if (self->pattern == NULL) {
         free(self);

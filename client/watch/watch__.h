@@ -90,8 +90,7 @@ struct sluice_watch {
     uint64_t chunk_bytes;
     struct timer progress; /* says progress when it is due */
     struct timer again;    /* goes on with what was put off */
-    bool precedes_map;     /* it was started before the client had a map */
-    uint64_t barred_ns;    /* since when it waits at the upgrade barrier; 0: it never has */
+    bool barred;           /* it has waited at the upgrade barrier */
     char cursor[WATCH_CURSOR_BYTES + 1];
 };
 

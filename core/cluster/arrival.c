@@ -13,6 +13,7 @@
 
 #define REGISTER_EVERY_NS (200 * NS_PER_MS)
 #define BOOTSTRAP_LOOK_NS (20 * NS_PER_MS)
+#define FOUNDERS_WAIT_NS  (2 * NS_PER_S)
 #define SETTLE_EVERY_NS   (50 * NS_PER_MS)
 #define SETTLE_REPORT_MAX 256 /* shards in one report */
 /* Each report makes a map that every node must read, so a node waits between two reports: this long for every 8 nodes.
@@ -28,6 +29,20 @@
 /* A leader gives way to replicas with faster disks once its own has been this slow at several looks in a row. */
 #define SLOW_SYNC_NS (500 * NS_PER_MS)
 #define SLOW_LOOKS   3
+
+/* The change carries a timestamp, and only the leader's is certain to precede the commit. The leader waits a little for
+ * initial members that are still starting, so that a cluster whose nodes start together serves with all of them. */
+static bool may_bootstrap(struct participant *self, uint64_t now)
+{
+    if (host_leads(self->host) == 0)
+        return false;
+    if (self->bootstrap_at_ns == 0)
+        self->bootstrap_at_ns = now + FOUNDERS_WAIT_NS;
+    uint64_t missing = self->options.founders & ~(UINT64_C(1) << self->options.node);
+    for (uint16_t node = 1; node < PARTICIPANT_NODES; node++)
+        missing &= ~((uint64_t)(self->peers[node].up && self->peers[node].greeted) << node);
+    return missing == 0 || now >= self->bootstrap_at_ns;
+}
 
 static void bootstrap(struct participant *self)
 {
@@ -64,8 +79,7 @@ void arrival__register(struct participant *self, uint64_t now)
     if (map == NULL) {
         if (self->options.joined != 0 || self->options.founders == 0)
             return;
-        /* The change carries a timestamp, and only the leader's is certain to precede the commit. */
-        if (host_leads(self->host) > 0)
+        if (may_bootstrap(self, now))
             bootstrap(self);
         else
             self->register_at_ns = now + BOOTSTRAP_LOOK_NS;

@@ -49,12 +49,13 @@ struct participant {
     struct participant__peer peers[PARTICIPANT_NODES];
     uint64_t map_epoch_seen;
     uint64_t register_at_ns;
-    uint64_t settle_at_ns; /* when to look next whether shards that move have arrived */
-    uint64_t report_at_ns; /* no report of that before this time */
-    uint64_t lead_at_ns;   /* when to look next whether others should lead what this node leads */
-    uint32_t slow_looks;   /* such looks in a row at which this node's disk held a shard back */
-    uint64_t erase_at_ns;  /* when to look next for what was left of shards that this node holds no more */
-    uint32_t erase_from;   /* the first group that was not looked at yet */
+    uint64_t bootstrap_at_ns; /* when to stop waiting for missing initial members; 0: not set yet */
+    uint64_t settle_at_ns;    /* when to look next whether shards that move have arrived */
+    uint64_t report_at_ns;    /* no report of that before this time */
+    uint64_t lead_at_ns;      /* when to look next whether others should lead what this node leads */
+    uint32_t slow_looks;      /* such looks in a row at which this node's disk held a shard back */
+    uint64_t erase_at_ns;     /* when to look next for what was left of shards that this node holds no more */
+    uint32_t erase_from;      /* the first group that was not looked at yet */
     bool erased_left;
     uint32_t erasing;     /* 1 + the group that was left while this node was down, and is being erased; 0: none */
     uint64_t doubt_at_ns; /* when to ask the others next whether this node's replica of the map is the one that is

@@ -1,5 +1,6 @@
 #include "protocol/map/barrier.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -11,7 +12,7 @@ bool barrier_allows_change(const char *change)
                               strcmp(change, "node_replace") == 0);
 }
 
-void barrier_describe(uint32_t level, uint64_t nodes, char out[BARRIER_TEXT_BYTES])
+static void describe(uint32_t level, uint64_t nodes, char out[BARRIER_TEXT_BYTES])
 {
     char list[NODES_MAX * sizeof("63,")] = "";
     size_t size = 0;
@@ -40,5 +41,27 @@ void barrier_explain(const struct map *map, char out[BARRIER_TEXT_BYTES])
             node->id < NODES_MAX)
             nodes |= UINT64_C(1) << node->id;
     }
-    barrier_describe(map->level, nodes, out);
+    describe(map->level, nodes, out);
+}
+
+bool barrier_explain_status(const json_t *status, char out[BARRIER_TEXT_BYTES])
+{
+    const json_int_t level = json_integer_value(json_object_get(status, "level"));
+    if (level <= 0 || level >= BARRIER_LEVEL)
+        return false;
+    const json_t *list = json_object_get(status, "nodes");
+    uint64_t nodes = 0;
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        json_int_t id = 0;
+        json_int_t lowest = 0;
+        json_int_t highest = 0;
+        const char *state = "";
+        if (json_unpack(json_array_get(list, i), "{s:I, s:s, s:[I, I]}", "id", &id, "membership", &state, "levels",
+                        &lowest, &highest) == 0 &&
+            (strcmp(state, "up") == 0 || strcmp(state, "draining") == 0) && highest < BARRIER_LEVEL && id > 0 &&
+            id < NODES_MAX)
+            nodes |= UINT64_C(1) << id;
+    }
+    describe((uint32_t)level, nodes, out);
+    return true;
 }

@@ -18,9 +18,9 @@ static inline bool barrier_holds(const struct map *map)
 /* Whether a client may make the map change with this name behind the barrier. `change` may be NULL. */
 bool barrier_allows_change(const char *change);
 
-/* The error message for a cluster at `level`. `nodes` is a mask of the members that keep it there. */
-void barrier_describe(uint32_t level, uint64_t nodes, char out[BARRIER_TEXT_BYTES]);
-/* The same for a map that is behind the barrier. */
+/* The error message for a map that is behind the barrier. It names the members that keep it there. */
 void barrier_explain(const struct map *map, char out[BARRIER_TEXT_BYTES]);
+/* The same from the document of sluice_cluster. False: that cluster is not behind the barrier. */
+bool barrier_explain_status(const struct json_t *status, char out[BARRIER_TEXT_BYTES]);
 
 #endif

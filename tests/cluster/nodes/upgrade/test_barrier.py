@@ -58,14 +58,14 @@ def test_every_interface_names_a_missing_member_which_can_then_be_removed(releas
         assert cluster.http().put("farm/cow", b"moo").status == 201
         start_upgraded(cluster, 1, 2)
 
-        quick = {"Sluice-Timeout": "400ms"}
         for method, path in ("PUT", "/v1/objects/farm/cow"), ("GET", "/v1/objects/farm/cow"), ("GET", "/v1/objects"), ("GET", "/v1/pools"), \
                 ("POST", "/v1/cluster/balancing"), ("GET", "/v1/watch?prefix=farm"), ("GET", "/readyz"):
-            response = cluster.http().call(method, path, b"baa" if method == "PUT" else None, **quick)
+            response = cluster.http().call(method, path, b"baa" if method == "PUT" else None)
             assert response.status == 503 and "node 3 has not" in response.json["detail"] and STEP in response.json["detail"], path
         with stubs.fails(grpc.StatusCode.UNAVAILABLE, STEP):
             stubs.Client(f"127.0.0.1:{cluster.grpc_port}").store.Get(stubs.pb.GetRequest(key="farm/cow"), timeout=2)
-        assert STEP in cluster.cli("get", "farm/cow", status=None).stderr
+        assert STEP in cluster.cli("get", "farm/cow", "--timeout", "1s", status=None).stderr
+        assert STEP in cluster.cli("cluster").stdout
         assert STEP in " ".join(cluster.cli("doctor", status=None).stdout.split())
 
         cluster.cli("cluster", "remove", 3, "--force")
