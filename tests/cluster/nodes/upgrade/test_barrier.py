@@ -5,7 +5,7 @@ import signal
 
 import grpc
 import pytest
-from harness import BUILD, Cluster
+from harness import BUILD, Cluster, Process
 from mixed import LEVEL, RELEASES, Released
 from released_site import ReleasedSite
 
@@ -115,3 +115,25 @@ def test_a_node_does_not_stop_a_cluster_whose_upgrade_to_0_7_0_is_unfinished(rel
         cluster.run(1, released_7 / "sluiced")
         cluster.run(3, BUILD / "sluiced")
         cluster.wait_level(7)
+
+
+def test_nodes_of_0_7_0_join_and_restart_during_a_rolling_upgrade(released_7):
+    with Released(released_7, nodes=3) as cluster:
+        assert cluster.http().put("farm/cow", b"moo").status == 201
+        for node in 1, 2:
+            cluster.replace(node, BUILD / "sluiced", LEVEL)
+        command = [released_7 / "sluiced", "--id", 4, "--data", cluster.data(4), "--listen", f"{cluster.addresses[1]}-4", "--join", cluster.addresses[1],
+                   "--segment-bytes", 1 << 20]
+        cluster.nodes[4] = Process("node4", command, cluster.directory / "node4.log").start()
+        cluster.wait_for(lambda: len(cluster.status()["nodes"]) == 4 and cluster.whole(4, 7), 60, "the node of 0.7.0 does not join")
+        cluster.replace(3, BUILD / "sluiced", LEVEL)
+        # After a crash, a node replays the map from level 1, through maps that are behind the barrier.
+        for node in 4, 1:
+            cluster.nodes[node].kill()
+            cluster.nodes[node].start()
+            cluster.wait_for(cluster.whole, 60, f"node {node} does not return")
+            assert cluster.http().put(f"farm/{node}", b"moo").status == 201
+        assert cluster.status()["level"] == 7
+        cluster.replace(4, BUILD / "sluiced", LEVEL)
+        cluster.wait_level(LEVEL)
+        wait_for_value(cluster)
