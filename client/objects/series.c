@@ -54,7 +54,7 @@ struct series_job {
     struct series_request request;
     struct step_options options;
     size_t tail_size;    /* 0 without options */
-    size_t counter_size; /* 0 without increases, and for a request that began below SERIES_COUNTER_LEVEL */
+    size_t counter_size; /* 0 without increases */
     struct read_cut cut; /* a lambda's; otherwise it hides nothing */
     struct progress progress;
     struct bytes keys; /* of the listing, each with a NUL */
@@ -166,7 +166,7 @@ static void scan_from_start(struct series_job *self)
     const struct series_position last = self->progress.position;
     self->progress.position =
         (struct series_position){.writes = last.writes, .short_slices = last.short_slices, .eager = last.eager};
-    self->progress.tail = (struct series_tail){.run_ns = self->wanted.time_from_ns, .previous = NAN};
+    self->progress.tail = (struct series_tail){.run_ns = self->wanted.time_from_ns};
     self->progress.counter = (struct series_counter){0};
     if (self->options.increase && self->wanted.time_from_ns > 0)
         self->progress.tail.lookback = SERIES_LOOKBACK_DUE;
@@ -225,24 +225,11 @@ static bool keep_result(struct series_job *self)
                                                               .lost = self->progress.incomplete != 0});
 }
 
-/* The nodes have counted no resets or glitches. */
-static enum sluice_status append_short_steps(struct bytes *out, const uint8_t *steps, size_t count)
-{
-    enum sluice_status status = SLUICE_OK;
-    for (size_t i = 0; status == SLUICE_OK && i < count; i++) {
-        uint8_t step[sizeof(struct sluice_step) + sizeof(struct counter_tally)] = {0};
-        memcpy(step, steps + i * SERIES_SHORT_STEP_BYTES, SERIES_SHORT_STEP_BYTES);
-        status = bytes_append(out, step, sizeof(step));
-    }
-    return status;
-}
-
 static enum sluice_status take_slice(struct series_job *self, const struct reply *reply)
 {
     struct table_head head = {0};
     const size_t state_size = sizeof(struct series_position) + self->tail_size + self->counter_size;
-    const bool is_short = self->options.increase && self->counter_size == 0;
-    const size_t step_size = is_short ? SERIES_SHORT_STEP_BYTES : series_step_size(self->options.increase);
+    const size_t step_size = series_step_size(self->options.increase);
     if (reply->body_size < state_size)
         return SLUICE_INTERNAL;
     const uint8_t *data = reply->body + state_size;
@@ -257,7 +244,7 @@ static enum sluice_status take_slice(struct series_job *self, const struct reply
     memcpy(&self->progress.counter, data - self->counter_size, self->counter_size);
     self->taken += (uint32_t)count;
     self->fixed = (reply->flags & WIRE_FLAG_CLOSED) != 0;
-    return is_short ? append_short_steps(&self->data, data, steps) : bytes_append(&self->data, data, size);
+    return bytes_append(&self->data, data, size);
 }
 
 static void next_key(struct series_job *self);
@@ -412,8 +399,6 @@ static void go(struct job *job)
     char detail[HISTORY_DETAIL_BYTES];
     if (!self->resumes)
         self->progress.history = history__stamp(map);
-    if (!self->resumes && !self->options.has_resets && map->level < SERIES_COUNTER_LEVEL)
-        self->counter_size = 0;
     if (self->resumes && !history__continues(map, self->progress.history, self->progress.at, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
     else if (self->progress.scanning != 0)
@@ -454,15 +439,6 @@ static bool read_cursor(struct series_job *self, const char *cursor)
         set_key(progress, wanted->key);
     return progress->key_size >= wanted->key_size && memcmp(progress->key, wanted->key, wanted->key_size) == 0 &&
            query__check_key(progress->key, progress->key_size, self->job.admin, &why) == SLUICE_OK;
-}
-
-/* A request that began below SERIES_COUNTER_LEVEL ends as it began. */
-static bool read_any_cursor(struct series_job *self, const char *cursor)
-{
-    if (read_cursor(self, cursor))
-        return true;
-    self->counter_size = 0;
-    return !self->options.has_resets && read_cursor(self, cursor);
 }
 
 static enum sluice_status check(const struct sluice_series *request, const char **why)
@@ -525,7 +501,7 @@ static void start(struct sluice_client *client, const struct sluice_series *requ
         job__refuse(&self->job, status, "%s", why);
     else if (!init(self, request, cut))
         no_memory(self);
-    else if (request->cursor != NULL && !read_any_cursor(self, request->cursor))
+    else if (request->cursor != NULL && !read_cursor(self, request->cursor))
         job__refuse(&self->job, SLUICE_INVALID, "the cursor belongs to another request; begin again without one");
     else
         job__when_mapped(&self->job, NULL, go);

@@ -42,18 +42,17 @@ _Static_assert(sizeof(struct series_request) == 392, "frozen layout");
 #define SERIES_TAIL_LEVEL 6U
 
 /* An increase starts at the last number before the range. The search for it waits for a number in the range, because it
- * would read the whole history of a key that has none. With a series_counter, a scan also searches AHEAD for the number
+ * would read the whole history of a key that has none. A scan also searches AHEAD for the number
  * after an unconfirmed one, before it sends that one's step. */
 enum series_lookback { SERIES_LOOKBACK_NONE, SERIES_LOOKBACK_DUE, SERIES_LOOKBACK_RUNNING, SERIES_LOOKBACK_AHEAD };
 
 /* It may follow the request of an aggregate, and then also follows the position in the reply. Nodes know no calendars:
  * the client names a run of equal steps, and the slice ends at the first reading beyond it. */
 struct series_tail {
-    uint64_t until_ns;         /* the end of the run */
-    uint64_t run_ns;           /* the time of that reading, from which the client finds the next run */
-    double previous;           /* the last number, also of an earlier step; NaN: none */
-    double increase;           /* of the unfinished step */
-    uint32_t reports_increase; /* not 0: after each step */
+    uint64_t until_ns; /* the end of the run */
+    uint64_t run_ns;   /* the time of that reading, from which the client finds the next run */
+    uint64_t unused[2];
+    uint32_t reports_increase; /* not 0: a series_counter follows */
     uint32_t lookback;         /* enum series_lookback */
     uint64_t version, time;    /* of the last version that the search has visited */
 };
@@ -65,9 +64,9 @@ _Static_assert(sizeof(struct series_tail) == 56, "frozen layout");
 /* The step that the last number's tally belongs to. */
 enum series_held { SERIES_HELD_NONE, SERIES_HELD_OPEN, SERIES_HELD_CLOSED, SERIES_HELD_SENT };
 
-/* It may follow the tail of a request for increases, and then also follows it in the reply, where each step ends with a
- * counter_tally instead of a double. Without it, every fall is a reset, and a rise counts in its later reading's step.
- * The next number can retract a tally, so the scan holds that tally back, and the step that it has closed last. */
+/* It follows the tail of a request for increases, and also follows it in the reply, where each step ends with a
+ * counter_tally. The next number can retract a tally, so the scan holds that tally back, and the step that it has
+ * closed last. */
 struct series_counter {
     struct counter counter;
     struct counter_tally held_tally, open_tally, closed_tally;
@@ -94,7 +93,7 @@ static inline struct counter_tally series_step_tally(const struct sluice_step *s
     return *(const struct counter_tally *)(step + 1);
 }
 
-/* Of a step with its increase alone: in a reply without a series_counter, and in REST's arrays without `resets`. */
+/* Of a step with its increase alone: in REST's arrays without `resets`. */
 #define SERIES_SHORT_STEP_BYTES (sizeof(struct sluice_step) + sizeof(double))
 
 #endif

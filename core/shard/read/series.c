@@ -91,14 +91,6 @@ static void add_number(struct series_position *position, double number)
     step->last = number;
 }
 
-/* For a request without a series_counter. */
-static void add_increase(struct series_tail *tail, double number)
-{
-    if (!isnan(tail->previous))
-        tail->increase += number >= tail->previous ? number - tail->previous : number;
-    tail->previous = number;
-}
-
 static void add_tally(struct counter_tally *sum, struct counter_tally tally)
 {
     sum->increase += tally.increase;
@@ -144,8 +136,7 @@ static void close_step(struct scan *self)
     step.mean = step.count == 0 ? NAN : step.sum / (double)step.count;
     position->open = (struct sluice_step){0};
     if (self->counter_size == 0) {
-        send_step(self, &step, &self->tail.increase, self->tail.reports_increase != 0 ? sizeof(double) : 0);
-        self->tail.increase = 0;
+        send_step(self, &step, NULL, 0);
         return;
     }
     send_closed_step(self);
@@ -235,10 +226,8 @@ static bool seek_previous(struct scan *self, struct json_text text)
     struct series_counter *counter = &self->counter;
     struct reading_value value;
     bool needs_more = counter->counter.numbers == 0 || ++counter->looked < SERIES_COUNTER_REACH;
-    if (reading_find(text, &self->path, &value) && reading_is_number(value.kind)) {
-        self->tail.previous = value.number;
-        needs_more &= self->counter_size != 0 && counter_prepend(&counter->counter, value.number);
-    }
+    if (reading_find(text, &self->path, &value) && reading_is_number(value.kind))
+        needs_more &= counter_prepend(&counter->counter, value.number);
     if (!needs_more)
         self->tail.lookback = SERIES_LOOKBACK_NONE;
     return needs_more;
@@ -279,8 +268,6 @@ static bool add_to_step(struct scan *self, uint64_t time, struct json_text text)
         else
             position->open.skipped++;
     }
-    if (is_number && self->tail.reports_increase != 0 && self->counter_size == 0)
-        add_increase(&self->tail, value.number);
     self->counter.judged = 0;
     self->counter.past_end = time > self->counter.to_ns;
     return true;
@@ -732,6 +719,8 @@ enum sluice_status series__scan(struct replica *replica, const struct query *que
     memcpy(&self.request, request, sizeof(self.request));
     memcpy(&self.tail, request + sizeof(self.request), self.tail_size);
     memcpy(&self.counter, request + sizeof(self.request) + self.tail_size, self.counter_size);
+    if ((self.tail.reports_increase != 0) != (self.counter_size != 0))
+        return SLUICE_INVALID;
     self.until_ns = host__turn(replica->host) + choose_slice_ns(replica->host, &self.request.position);
     const bool columns = self.request.step_ns == 0;
     if (reading_path_init(&self.path, self.request.member) != NULL ||
