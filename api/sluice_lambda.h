@@ -97,7 +97,7 @@ struct sluice_event {
  * in every release, so the receiver of a call to the outside can drop duplicates. */
 static inline void sluice_event_id(const struct sluice_event *event, char out[SLUICE_EVENT_ID_BYTES])
 {
-    const int timed = event->size > offsetof(struct sluice_event, window_end_ns) && event->timer != NULL;
+    const int timed = event->timer != NULL;
     const char *texts[2] = {event->object.key, timed ? event->timer : ""};
     /* Another leader closes the same window at another timestamp. */
     const uint64_t when = timed && event->window_end_ns != 0 ? event->window_end_ns : event->object.time_ns;
@@ -291,7 +291,8 @@ struct sluice_loaded {
     uint64_t load_ns;  /* the time that this call spent loading, by which the run's deadline has moved */
 };
 
-/* What the store offers. A field beyond `size` does not exist in that store. */
+/* What the store offers. Every store from 0.7.0 on has the fields up to `for_event`. A later field exists only if it
+ * ends within `size`. */
 struct sluice_host {
     uint32_t abi; /* SLUICE_LAMBDA_ABI of the store */
     uint32_t size;
@@ -335,8 +336,6 @@ struct sluice_host {
     void (*counter)(struct sluice_context *context, const char *name, int64_t delta);
     /* Why this run fails, in at most 2,047 bytes; shown with the parked event. */
     void (*fail)(struct sluice_context *context, const char *format, ...) SLUICE_LAMBDA_PRINTF;
-
-    /* From here on a store may be too old to have them (see `size`), or an isolation unable to: NULL then. */
 
     /* Like list and snapshot, at a time that is not after the event's. */
     int (*list_at)(struct sluice_context *context, const char *prefix, uint64_t time_ns, sluice_visit visit, void *arg);
@@ -474,8 +473,6 @@ static inline int sluice_query_one(const struct sluice_host *host, struct sluice
 {
     const uint32_t flags = SLUICE_QUERY_EVENT_TIME | SLUICE_QUERY_VALUES | SLUICE_QUERY_KEEP;
     const struct sluice_query query = {sizeof(query), kind, flags, 0, key, time_ns, tolerance_ns, 0, 0, 0, NULL};
-    if (host->size <= offsetof(struct sluice_host, query))
-        return SLUICE_LAMBDA_UNAVAILABLE;
     return host->query(context, &query, sluice_query_take, out);
 }
 
@@ -502,8 +499,6 @@ static inline int sluice_get_nearest(const struct sluice_host *host, struct slui
 static inline int sluice_allow_partial_reads(const struct sluice_host *host, struct sluice_context *context)
 {
     const struct sluice_query query = {sizeof(query), SLUICE_QUERY_ALLOW_PARTIAL, 0, 0, "", 0, 0, 0, 0, 0, NULL};
-    if (host->size <= offsetof(struct sluice_host, query))
-        return SLUICE_LAMBDA_UNAVAILABLE;
     return host->query(context, &query, sluice_query_take, NULL);
 }
 

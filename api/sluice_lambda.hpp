@@ -159,13 +159,6 @@ inline void check(int result, const char *call, const std::string &key)
                                 (result < 0 && result >= SLUICE_LAMBDA_FORBIDDEN ? reasons[-result] : "failed"));
 }
 
-inline const sluice_host *with_timers(const sluice_host *host)
-{
-    if (host == nullptr || host->size <= offsetof(sluice_host, timer_cancel))
-        throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store has no timers: upgrade it");
-    return host;
-}
-
 /* What a query found in the store. Its values are read when somebody asks for one; who goes on to the next is given
  * several at once. */
 class listing
@@ -334,19 +327,16 @@ class event : public object
   public:
     explicit event(const sluice_event &raw) : object(raw.object), event_(&raw), attempt_(raw.attempt)
     {
-        if (raw.size > offsetof(sluice_event, run_traceparent) && raw.traceparent != nullptr) {
+        if (raw.traceparent != nullptr) {
             traceparent_ = raw.traceparent;
             run_traceparent_ = raw.run_traceparent;
         }
-        if (raw.size > offsetof(sluice_event, hops)) {
-            origin_ns_ = raw.origin_time_ns;
-            origin_object_ns_ = raw.origin_object_time_ns;
-            hops_ = raw.hops;
-        }
-        if (raw.size > offsetof(sluice_event, labels) && raw.labels != nullptr)
+        origin_ns_ = raw.origin_time_ns;
+        origin_object_ns_ = raw.origin_object_time_ns;
+        hops_ = raw.hops;
+        if (raw.labels != nullptr)
             labels_ = raw.labels;
-        if (raw.size > offsetof(sluice_event, arrived))
-            arrived_ = raw.arrived != 0;
+        arrived_ = raw.arrived != 0;
     }
     /* The same in every retry and replay, so the receiver of a call to the outside can drop duplicates. */
     std::string id() const
@@ -584,8 +574,7 @@ namespace detail
 
 inline bool last_read_final(const sluice_host *host, sluice_context *context)
 {
-    return host->size > offsetof(sluice_host, last_read_final) && host->last_read_final != nullptr &&
-           host->last_read_final(context) != 0;
+    return host->last_read_final(context) != 0;
 }
 
 /* Opens a time query, which holds one page at a time. */
@@ -616,8 +605,6 @@ struct open_pages {
     bool final() const { return (wanted.flags & SLUICE_QUERY_EVENT_TIME) != 0 && last_read_final(host, context); }
     void fetch(state &into) const
     {
-        if (host->size <= offsetof(sluice_host, query) || host->query == nullptr)
-            throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store has no time queries: upgrade it");
         sluice_query asked = wanted;
         asked.size = sizeof(asked);
         asked.key = key.c_str();
@@ -866,8 +853,6 @@ class context
     /* Calls `work` for one event of a batch: its reads have that event's cut, and its writes that event's origin. */
     template <class F> void for_event(const event &which, F &&work)
     {
-        if (host_->size <= offsetof(sluice_host, for_event) || host_->for_event == nullptr)
-            throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store is older than for_event: upgrade it");
         if (host_->for_event(raw_, which.event_) != 0)
             throw error(SLUICE_LAMBDA_INVALID, "for_event: this run has no such event");
         struct restore {
@@ -918,8 +903,6 @@ class context
     /* Fill all of it: it starts with zeros or with earlier output of this lambda. */
     template <class T = uint8_t> sluice::buffer<T> buffer(size_t count)
     {
-        if (host_->size <= offsetof(sluice_host, buffer))
-            throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store is older than output buffers: upgrade it");
         void *data = count > SIZE_MAX / sizeof(T) ? nullptr : host_->buffer(raw_, count * sizeof(T));
         if (data == nullptr)
             throw error(SLUICE_LAMBDA_MEMORY, "a buffer has at most 64 MiB, and all new values of a run 128 MiB");
@@ -949,11 +932,11 @@ class context
         raw.flags |= SLUICE_LAMBDA_REMOVE;
         write(writer(raw), "remove", key, std::string_view(), nullptr);
     }
-    sluice::state state() { return {with_state(), raw_}; }
+    sluice::state state() { return {host_, raw_}; }
     /* Sets or moves the timer of this name and key (by default the event's); see on_timer. */
     void set_timer(const std::string &name, instant due, const std::optional<std::string> &key = std::nullopt)
     {
-        const auto set = detail::with_timers(host_)->timer_set;
+        const auto set = host_->timer_set;
         detail::check(set(raw_, name.c_str(), key ? key->c_str() : nullptr, detail::ns_of(due)), "set_timer", name);
     }
     /* The same, counted from the event's time. */
@@ -964,7 +947,7 @@ class context
     }
     void cancel_timer(const std::string &name, const std::optional<std::string> &key = std::nullopt)
     {
-        const auto cancel = detail::with_timers(host_)->timer_cancel;
+        const auto cancel = host_->timer_cancel;
         detail::check(cancel(raw_, name.c_str(), key ? key->c_str() : nullptr), "cancel_timer", name);
     }
     void remove(const std::string &key) { detail::check(host_->remove(raw_, key.c_str()), "remove", key); }
@@ -994,12 +977,6 @@ class context
     sluice_context *raw() const { return raw_; }
 
   private:
-    const sluice_host *with_state() const
-    {
-        if (host_->size <= offsetof(sluice_host, state_remove))
-            throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store is older than state and write options: upgrade it");
-        return host_;
-    }
     struct write_with {
         const sluice_host *host;
         sluice_lambda_write raw;
@@ -1012,7 +989,7 @@ class context
             return host->write(context, &raw);
         }
     };
-    write_with writer(const sluice_lambda_write &raw) const { return {with_state(), raw}; }
+    write_with writer(const sluice_lambda_write &raw) const { return {host_, raw}; }
     static std::optional<object> there(int result, const sluice_lambda_object &found, const std::string &key)
     {
         if (result == SLUICE_LAMBDA_NOT_FOUND)
@@ -1059,8 +1036,6 @@ class context
     }
     detail::listing &list(const std::string &prefix, uint64_t at) const
     {
-        if (host_->size < offsetof(sluice_host, keep) || host_->list_at == nullptr || host_->snapshot_at == nullptr)
-            throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store is older than queries: upgrade it");
         detail::listing &found = fresh(at);
         detail::check(host_->list_at(raw_, prefix.c_str(), at, detail::listing::add, &found), "listing", prefix);
         found.check_memory();
@@ -1191,10 +1166,8 @@ template <class F> void watch(int kind, const std::string &pattern, F function)
     int result = 0;
     if constexpr (single)
         result = host->watch(host, kind, pattern.c_str(), closure_of<F>::call, arg);
-    else if (host->size > offsetof(sluice_host, watch_batch) && host->watch_batch != nullptr)
-        result = host->watch_batch(host, kind, pattern.c_str(), closure_of<F>::call_batch, arg);
     else
-        throw error(SLUICE_LAMBDA_INVALID, "this store is older than batches: upgrade it");
+        result = host->watch_batch(host, kind, pattern.c_str(), closure_of<F>::call_batch, arg);
     if (result != 0)
         throw refused{result};
 }
@@ -1211,8 +1184,6 @@ template <class Apply, class Diff> void deltas(Apply apply, Diff diff)
     if (beginning == nullptr)
         throw error(SLUICE_LAMBDA_INVALID, "a delta codec is registered in the block of SLUICE_LAMBDA");
     const sluice_host *const host = beginning->host;
-    if (host->size <= offsetof(sluice_host, give) || host->deltas == nullptr || host->give == nullptr)
-        throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store is older than delta codecs: upgrade it");
     auto made = std::make_unique<made_of>(host, std::move(apply), std::move(diff));
     closure *const arg = made.get();
     beginning->closures.push_back(std::move(made));
@@ -1227,6 +1198,8 @@ inline int initialize(const sluice_host *host, const char *config, void **state,
 {
     int result = 1;
     try {
+        if (host->size <= offsetof(sluice_host, for_event))
+            throw std::runtime_error("this node is older than 0.7.0: upgrade it");
         auto made = std::make_unique<lambda>(lambda{host, {}});
         beginning = made.get();
         block(config);
@@ -1249,7 +1222,7 @@ inline int initialize(const sluice_host *host, const char *config, void **state,
 inline std::string directory()
 {
     const sluice_host *host = detail::beginning == nullptr ? nullptr : detail::beginning->host;
-    if (host == nullptr || host->size <= offsetof(sluice_host, directory) || host->directory == nullptr)
+    if (host == nullptr || host->directory == nullptr)
         throw error(SLUICE_LAMBDA_INVALID, "only a bundle has a directory, in the block of SLUICE_LAMBDA");
     return host->directory;
 }
@@ -1370,7 +1343,7 @@ template <class Event, class F, class Call, class... Given> void timed(F functio
                   "a closure returns nothing; it fails by throwing");
     if (beginning == nullptr)
         throw error(SLUICE_LAMBDA_INVALID, "timers are registered in the block of SLUICE_LAMBDA");
-    const sluice_host *const host = with_timers(beginning->host);
+    const sluice_host *const host = beginning->host;
     beginning->closures.push_back(std::make_unique<timed_of<Event, F>>(host, std::move(function)));
     if (int result = (host->*call)(host, given..., timed_of<Event, F>::call, beginning->closures.back().get()))
         throw refused{result};
@@ -1396,8 +1369,6 @@ template <class F> void every(std::chrono::nanoseconds period, F function)
 /* Calls function(event, context) once a day at a local time, as in daily("06:00", "Europe/Berlin", f). */
 template <class F> void daily(const std::string &time, const std::string &time_zone, F function)
 {
-    if (detail::beginning != nullptr && detail::beginning->host->size <= offsetof(sluice_host, daily))
-        throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store has no daily timers: upgrade it");
     detail::timed<event>(std::move(function), &sluice_host::daily, time.c_str(), time_zone.c_str());
 }
 /* Calls function(window, context) once for each window of each key that has a version in it. With a step equal to the
@@ -1426,9 +1397,6 @@ void on_results(const std::string &lists, const std::string &prefix, std::chrono
 {
     static_assert(std::is_void_v<std::invoke_result_t<const F &, const listed_results &, context &>>,
                   "a closure returns nothing; it fails by throwing");
-    const sluice_host *const host = detail::beginning != nullptr ? detail::beginning->host : nullptr;
-    if (host != nullptr && (host->size <= offsetof(sluice_host, on_results) || host->on_results == nullptr))
-        throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store has no on_results: upgrade it");
     auto named = [call = std::move(function), size = prefix.size() - (prefix[0] == '/')](const sluice_event &raw,
                                                                                          context &run) {
         const listed_results first(raw, size);
@@ -1464,12 +1432,12 @@ class load : public object
     /* Of a folder: where its files are, read-only, until the loader's result is destroyed. */
     std::string path() const
     {
-        if (load_.size <= offsetof(sluice_load, path) || load_.path == nullptr)
+        if (load_.path == nullptr)
             throw std::invalid_argument(std::string(load_.object.key) + " is not a folder, so it has no path");
         return load_.path;
     }
     /* How many threads the model should compute with. */
-    unsigned threads() const { return load_.size > offsetof(sluice_load, threads) ? load_.threads : 1; }
+    unsigned threads() const { return load_.threads; }
     /* The memory that the result takes on the device, if that is not the object's size. */
     void charge(uint64_t bytes) { load_.bytes = bytes; }
     /* The loader has copied what it needs: value() is invalid from now on. */
@@ -1554,8 +1522,6 @@ template <class F> auto make_resource(std::string key, F loader, resource_option
     if (detail::beginning == nullptr)
         throw error(SLUICE_LAMBDA_INVALID, "resources are declared in the block of SLUICE_LAMBDA");
     const sluice_host *host = detail::beginning->host;
-    if (host->size <= offsetof(sluice_host, resource))
-        throw error(SLUICE_LAMBDA_UNAVAILABLE, "this store has no resources: upgrade it");
     resource<std::invoke_result_t<const F &, load &>> made(host, key, std::move(loader), std::move(options));
     if (key.empty())
         return made;

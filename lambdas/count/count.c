@@ -45,9 +45,5 @@ int sluice_lambda_initialize(const struct sluice_host *host, const char *config_
 {
     (void)config_json;
     (void)state;
-    if (host->size <= offsetof(struct sluice_host, give)) {
-        host->error(host, "this store is older than delta codecs: upgrade it");
-        return 1;
-    }
     return host->deltas(host, add, NULL, (void *)(uintptr_t)host);
 }

@@ -54,8 +54,6 @@ PyObject *python_buffer(PyObject *context, PyObject *size_object)
         return NULL;
     if (size < 0)
         return PyErr_Format(PyExc_ValueError, "buffer: the size must not be negative, but it is %zd", size);
-    if (self->host->size <= offsetof(struct sluice_host, unpin))
-        return PyErr_Format(PyExc_NotImplementedError, "this store has no output buffers");
     PyThreadState *thread = PyEval_SaveThread();
     void *bytes = self->host->buffer(self->raw, (uint64_t)size);
     PyEval_RestoreThread(thread);

@@ -120,8 +120,7 @@ void python_run_resume(uint64_t load_ns)
 
 bool python_run_extend(const struct sluice_host *host, struct sluice_context *context, uint64_t duration_ns)
 {
-    const bool granted =
-        host->size > offsetof(struct sluice_host, extend_deadline) && host->extend_deadline(context, duration_ns) == 0;
+    const bool granted = host->extend_deadline(context, duration_ns) == 0;
     if (granted)
         python_run_resume(duration_ns);
     return granted;

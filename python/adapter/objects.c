@@ -67,21 +67,19 @@ PyObject *python_event_create(const struct sluice_event *event, struct memory *m
 {
     PyObject *object = python_object_create(&event->object, event->attempt, memory);
     struct object *self = (struct object *)object;
-    if (object != NULL && event->size > offsetof(struct sluice_event, hops)) {
+    if (object != NULL) {
         self->origin_time_ns = event->origin_time_ns;
         self->origin_object_time_ns = event->origin_object_time_ns;
         self->hops = event->hops;
         python_note_event_time(memory, event->origin_object_time_ns);
-    }
-    if (object != NULL) {
         self->is_event = true;
-        self->arrived = event->size > offsetof(struct sluice_event, arrived) && event->arrived != 0;
+        self->arrived = event->arrived != 0;
         sluice_event_id(event, self->id);
     }
-    if (object != NULL && event->size > offsetof(struct sluice_event, labels) && event->labels != NULL &&
-        event->labels[0] != '\0' && (self->labels = python_labels_create(event->labels)) == NULL)
+    if (object != NULL && event->labels != NULL && event->labels[0] != '\0' &&
+        (self->labels = python_labels_create(event->labels)) == NULL)
         Py_CLEAR(object);
-    if (object == NULL || event->size <= offsetof(struct sluice_event, run_traceparent) || event->traceparent == NULL)
+    if (object == NULL || event->traceparent == NULL)
         return object;
     self->traceparent = PyUnicode_FromString(event->traceparent);
     self->run_traceparent = PyUnicode_FromString(event->run_traceparent);
@@ -407,8 +405,6 @@ static PyObject *context_list(PyObject *object, PyObject *arguments, PyObject *n
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "s|$O", keywords, &prefix, &time) || !python_usable(self) ||
         !python_read_time(object, time, &at))
         return NULL;
-    if (at != 0 && (self->host->size <= offsetof(struct sluice_host, list_at) || self->host->list_at == NULL))
-        return PyErr_Format(PyExc_NotImplementedError, "this store can list only as of the event's time");
     Py_BEGIN_ALLOW_THREADS result = at == 0 ? self->host->list(self->raw, prefix, gather, &gathered)
                                             : self->host->list_at(self->raw, prefix, at, gather, &gathered);
     Py_END_ALLOW_THREADS return to_list(self, &gathered, result, "list", prefix);
@@ -446,8 +442,6 @@ static PyObject *context_snapshot(PyObject *object, PyObject *arguments, PyObjec
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "O|$O", keywords, &given, &time) || !python_usable(self) ||
         !python_read_time(object, time, &at))
         return NULL;
-    if (at != 0 && (self->host->size <= offsetof(struct sluice_host, snapshot_at) || self->host->snapshot_at == NULL))
-        return PyErr_Format(PyExc_NotImplementedError, "this store can take snapshots only as of the event's time");
     PyObject *items = PySequence_Tuple(given);
     if (items == NULL)
         return NULL;
@@ -520,8 +514,6 @@ static PyObject *context_for_event(PyObject *object, PyObject *arguments)
     unsigned long long cut_ns, version = 0;
     if (!PyArg_ParseTuple(arguments, "K|sK", &cut_ns, &key, &version) || !python_usable(self))
         return NULL;
-    if (self->host->size <= offsetof(struct sluice_host, for_event) || self->host->for_event == NULL)
-        return PyErr_Format(PyExc_NotImplementedError, "this store is older than for_event: upgrade it");
     const struct sluice_event event = {.size = sizeof(event),
                                        .object = {.key = key, .version = version, .time_ns = cut_ns}};
     if (self->host->for_event(self->raw, key != NULL ? &event : NULL) != 0)

@@ -99,8 +99,6 @@ static PyObject *prelude_watch(PyObject *module, PyObject *arguments)
     if (!PyCallable_Check(function))
         return PyErr_Format(PyExc_TypeError, "expected a function, got %R", function);
     const struct sluice_host *host = beginning->host;
-    if (batch && (host->size <= offsetof(struct sluice_host, watch_batch) || host->watch_batch == NULL))
-        return PyErr_Format(PyExc_NotImplementedError, "this store is older than batches: upgrade it");
     struct watch *watch = PyMem_Calloc(1, sizeof(*watch));
     if (watch == NULL)
         return PyErr_NoMemory();
@@ -175,8 +173,6 @@ static PyObject *prelude_deltas(PyObject *module, PyObject *arguments)
     if (!PyCallable_Check(applies) || (differs != Py_None && !PyCallable_Check(differs)))
         return PyErr_Format(PyExc_TypeError, "expected functions, got %R and %R", applies, differs);
     const struct sluice_host *host = beginning->host;
-    if (host->size <= offsetof(struct sluice_host, give) || host->deltas == NULL)
-        return PyErr_Format(PyExc_NotImplementedError, "this store is older than delta codecs: upgrade it");
     beginning->refused = host->deltas(host, apply, differs == Py_None ? NULL : diff, beginning);
     if (beginning->refused != 0)
         return PyErr_Format(PyExc_ValueError, "the store refuses a delta codec");
@@ -210,10 +206,8 @@ static PyObject *prelude_print(PyObject *module, PyObject *arguments)
     if (!PyArg_ParseTuple(arguments, "O!y", &PyCapsule_Type, &log, &line))
         return NULL;
     const struct sluice_host *host = PyCapsule_GetContext(log);
-    if (host != NULL && host->size > offsetof(struct sluice_host, print) && host->print != NULL)
+    if (host != NULL)
         host->print(host, "%s", line);
-    else if (host != NULL && context_now != NULL) /* a node of an earlier release, until it is restarted */
-        host->log(context_now, "%s", line);
     Py_RETURN_NONE;
 }
 
@@ -360,7 +354,7 @@ static bool streams_remember(void)
 
 static bool is_bundle(const struct sluice_host *host)
 {
-    return host->size > offsetof(struct sluice_host, packages) && host->directory != NULL;
+    return host->directory != NULL;
 }
 
 static bool interpreter_start(const struct sluice_host *host)
@@ -493,7 +487,7 @@ static int run_batch(struct sluice_context *context, const struct sluice_event *
         PyObject *arguments[] = {object, view};
         ((struct context *)view)->event = event;
         ((struct context *)view)->cut_ns = events[count > 0 ? count - 1 : 0]->object.time_ns;
-        uint64_t timeout_ns = event->size > offsetof(struct sluice_event, timeout_ns) ? event->timeout_ns : 0;
+        const uint64_t timeout_ns = event->timeout_ns;
         python_run_begin(&self, timeout_ns);
         result = finish(PyObject_Vectorcall(watch->function, arguments, 2, NULL), timeout_ns);
         python_run_end(&self);
@@ -604,7 +598,11 @@ static PyObject *begin(const struct sluice_host *host)
 
 int sluice_lambda_initialize(const struct sluice_host *host, const char *config_json, void **out)
 {
-    if (host->size <= offsetof(struct sluice_host, source) || host->source == NULL) {
+    if (host->size <= offsetof(struct sluice_host, for_event)) {
+        host->error(host, "this node is older than 0.7.0: restart it with the release that is installed");
+        return 1;
+    }
+    if (host->source == NULL) {
         host->error(host, "this is the Python adapter, not a lambda: upload your Python source instead");
         return 1;
     }

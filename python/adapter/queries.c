@@ -63,8 +63,7 @@ static PyObject *to_objects(struct copies *copies, PyObject *list, struct memory
 
 static bool last_read_final(const struct context *self)
 {
-    return self->host->size > offsetof(struct sluice_host, last_read_final) && self->host->last_read_final != NULL &&
-           self->host->last_read_final(self->raw) != 0;
+    return self->host->last_read_final(self->raw) != 0;
 }
 
 PyObject *python_last_read_final(PyObject *context, PyObject *unused)
@@ -86,8 +85,6 @@ PyObject *python_query_page(PyObject *context, PyObject *arguments)
                           &query.key, &time, &tolerance, &from, &to, &limit, &step, &origin, &member) ||
         !python_usable(self))
         return NULL;
-    if (self->host->size <= offsetof(struct sluice_host, query) || self->host->query == NULL)
-        return PyErr_Format(PyExc_NotImplementedError, "this store has no time queries: upgrade it");
     if (before_size == sizeof(position))
         memcpy(&position, before, sizeof(position));
     query.time_ns = time;

@@ -100,8 +100,6 @@ static PyObject *resource_get(PyObject *object, PyObject *arguments, PyObject *n
     if (!PyArg_ParseTupleAndKeywords(arguments, names, "O!|z:get", keywords, &python_context_type, &context, &key) ||
         !python_usable(context))
         return NULL;
-    if (context->host->size <= offsetof(struct sluice_host, resource))
-        return PyErr_Format(PyExc_NotImplementedError, "this store has no resources: upgrade it");
     if (getting != NULL)
         return PyErr_Format(PyExc_RuntimeError, "a loader cannot use another resource");
     struct getting own = {.host = context->host};

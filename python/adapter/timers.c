@@ -21,10 +21,6 @@ static int register_daily(const struct sluice_host *host, const char *time, PyOb
                           sluice_callback callback, void *closure)
 {
     const char *time_zone;
-    if (host->size <= offsetof(struct sluice_host, daily)) {
-        PyErr_Format(PyExc_NotImplementedError, "this store has no daily timers: upgrade it");
-        return 0;
-    }
     return PyArg_ParseTuple(arguments, "s", &time_zone) ? host->daily(host, time, time_zone, callback, closure) : 0;
 }
 
@@ -32,10 +28,6 @@ static int register_results(const struct sluice_host *host, PyObject *prefixes, 
                             sluice_callback callback, void *closure)
 {
     const char *lists, *results;
-    if (host->size <= offsetof(struct sluice_host, on_results) || host->on_results == NULL) {
-        PyErr_Format(PyExc_NotImplementedError, "this store has no on_results: upgrade it");
-        return 0;
-    }
     if (!PyArg_ParseTuple(prefixes, "ss", &lists, &results))
         return 0;
     return host->on_results(host, lists, results, timeout_ns, callback, closure);
@@ -49,10 +41,6 @@ int python_timed_register(const struct sluice_host *host, PyObject *what, sluice
     PyObject *prefixes;
     if (!PyArg_ParseTuple(what, "sisKKO", &call, &kind, &text, &span, &step, &prefixes))
         return 0;
-    if (host->size <= offsetof(struct sluice_host, timer_cancel)) {
-        PyErr_Format(PyExc_NotImplementedError, "this store has no timers: upgrade it");
-        return 0;
-    }
     if (strcmp(call, "timer") == 0)
         return host->on_timer(host, text, callback, closure);
     if (strcmp(call, "every") == 0)
@@ -74,8 +62,6 @@ PyObject *python_timer_change(PyObject *context, PyObject *arguments)
     int cancels, relative;
     if (!PyArg_ParseTuple(arguments, "pszKp", &cancels, &name, &key, &time, &relative) || !python_usable(self))
         return NULL;
-    if (self->host->size <= offsetof(struct sluice_host, timer_cancel))
-        return PyErr_Format(PyExc_NotImplementedError, "this store has no timers: upgrade it");
     time += relative ? self->cut_ns : 0;
     PyThreadState *thread = PyEval_SaveThread();
     int result =

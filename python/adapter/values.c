@@ -8,7 +8,7 @@
 bool python_copy_init(struct copy *self, const struct sluice_host *host, struct sluice_context *context, void *pin,
                       const void *stored, uint64_t size)
 {
-    const bool can_map = host->size > offsetof(struct sluice_host, copy_on_write) && host->copy_on_write != NULL;
+    const bool can_map = host->copy_on_write != NULL;
     *self = (struct copy){0};
     if (pin != NULL && can_map && (self->pin = host->copy_on_write(context, pin, &self->bytes)) != NULL)
         self->unpin = host->unpin;
@@ -60,7 +60,7 @@ struct memory *memory_create(const struct sluice_host *host, struct sluice_conte
     self->context = context;
     self->host = host;
     self->thread = PyThread_get_thread_ident();
-    if (host->size > offsetof(struct sluice_host, let_go) && host->keep != NULL && host->let_go != NULL) {
+    if (host->keep != NULL && host->let_go != NULL) {
         self->keep = host->keep;
         self->let_go = host->let_go;
     }
@@ -117,8 +117,7 @@ static bool copy_value(struct value *self, struct memory *memory, const struct s
         return false;
     }
     /* Another thread may be using the context, without Python's lock. */
-    const bool may_pin = object->size >= PYTHON_SHARED_BYTES_MIN && !memory->over &&
-                         host->size > offsetof(struct sluice_host, unpin) && host->pin != NULL &&
+    const bool may_pin = object->size >= PYTHON_SHARED_BYTES_MIN && !memory->over && host->pin != NULL &&
                          memory->thread == PyThread_get_thread_ident();
     void *pin = may_pin ? host->pin(memory->context, object->value) : NULL;
     if (!python_copy_init(&self->copy, host, memory->context, pin, object->value, object->size))

@@ -118,10 +118,6 @@ int on_vector(sluice_context *context, const sluice_event *event, void *)
 int sluice_lambda_initialize(const sluice_host *given, const char *, void **)
 {
     host = given;
-    if (host->size <= offsetof(sluice_host, resource)) {
-        host->error(host, "this store has no resources: upgrade it");
-        return 1;
-    }
     dense = {sizeof(dense), 0, "models/dense", "cuda", load_layer, unload_layer, nullptr};
     return host->watch(host, SLUICE_PREFIX, "vectors/", on_vector, nullptr);
 }

@@ -173,9 +173,5 @@ int sluice_lambda_initialize(const struct sluice_host *given, const char *config
     (void)config_json;
     (void)state;
     host = given;
-    if (host->size <= offsetof(struct sluice_host, resource)) {
-        host->error(host, "this store has no resources: upgrade it");
-        return 1;
-    }
     return host->watch(host, SLUICE_PREFIX, "vectors/", on_vector, NULL);
 }

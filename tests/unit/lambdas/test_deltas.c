@@ -60,7 +60,7 @@ Test(deltas_cpp, a_codec_is_one_and_may_go_one_way)
     stage_close(stage);
     stage_is_old();
     cr_assert_null(stage_open(CLOSURES, "{}"));
-    cr_assert_str_eq(stage_error(), "this store is older than delta codecs: upgrade it");
+    cr_assert_str_eq(stage_error(), "this node is older than 0.7.0: upgrade it");
 }
 
 /* --- Python ---------------------------------------------------------------------------------------------------------
@@ -124,7 +124,7 @@ Test(deltas_python, a_codec_is_one_and_may_go_one_way)
     stage_close(stage);
     stage_is_old();
     cr_assert_null(python("deltas(add)"));
-    cr_assert_not_null(strstr(stage_error(), "this store is older than delta codecs: upgrade it"));
+    cr_assert_not_null(strstr(stage_error(), "this node is older than 0.7.0: restart it"));
 }
 
 /* --- C: the heat map ------------------------------------------------------------------------------------------------
