@@ -7,7 +7,6 @@
 #include "api/sluice_cause.h"
 #include "client/lambda/cause__.h"
 #include "client/lambda/pipeline.h"
-#include "client/level.h"
 #include "core/base/text.h"
 #include "protocol/lambda/permissions.h"
 #include "protocol/lambda/stages.h"
@@ -437,10 +436,7 @@ static void result_came(struct ask *ask, const struct reply *reply)
 static void begin(struct job *job)
 {
     struct cause_job *self = (struct cause_job *)job;
-    if (job->client->map->level >= RUN_LEVEL)
-        ask_author(self, job->name, strlen(job->name), self->version, result_came);
-    else if (!change__renew(&self->change, job, begin))
-        level__refuse(job, begin, SLUICE_INVALID, "finding a cause needs cluster level 4; finish upgrading the nodes");
+    ask_author(self, job->name, strlen(job->name), self->version, result_came);
 }
 
 static void cause_deinit(struct job *job)

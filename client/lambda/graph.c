@@ -8,12 +8,9 @@
 #include "client/lambda/graph_check.h"
 #include "client/lambda/lambda__.h"
 #include "client/lambda/triggers__.h"
-#include "client/level.h"
-#include "protocol/lambda/batches.h"
 #include "protocol/lambda/graph.h"
 #include "protocol/lambda/graph_time.h"
 #include "protocol/lambda/lambda_pins.h"
-#include "protocol/lambda/listed.h"
 #include "protocol/lambda/stages.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an answer waits until the nodes have loaded the stages */
@@ -331,11 +328,9 @@ static void put_done(struct ask *ask, const struct reply *reply)
 /* Ends the job where a stage watches what is not its vertex's: the drawing would not be what happens. */
 static bool check_watch(struct graph_job *self, int kind, const char *text)
 {
-    const bool is_ahead = kind == MAP_WATCH_TIMED && text != NULL && registration_is_listed(text) &&
-                          self->job.client->map->level < LISTED_LEVEL;
-    if (!is_ahead && graph_check_watch(&self->check, self->graph, self->at, kind, text))
+    if (graph_check_watch(&self->check, self->graph, self->at, kind, text))
         return true;
-    job__fail(&self->job, SLUICE_UNPROCESSABLE, is_ahead ? LISTED_LEVEL_ERROR : self->check.error);
+    job__fail(&self->job, SLUICE_UNPROCESSABLE, self->check.error);
     return false;
 }
 
@@ -470,7 +465,6 @@ static void next_stage(struct graph_job *self)
         }
         struct lambda_options options = image->options;
         graph_stage_options(self->graph, vertex, &options);
-        self->check.batching |= (uint64_t)(options.batch > 1) << self->at;
         json_t *overrides = overrides_of(self, vertex, image, stage, &options);
         if (overrides == NULL) {
             job__fail(&self->job, SLUICE_MEMORY, "no memory; nothing was changed");
@@ -495,10 +489,7 @@ static void next_stage(struct graph_job *self)
         json_array_append_new(self->stages, json_pack("{s:s, s:I, s:s}", "name", name, "version",
                                                       (json_int_t)stage->version, "image", vertex->lambda));
     }
-    if (self->job.client->map->level >= BATCH_SPLIT_LEVEL || graph_check_batches(&self->check, self->graph))
-        send_put(self);
-    else
-        job__fail(&self->job, SLUICE_UNPROCESSABLE, self->check.error);
+    send_put(self);
 }
 
 static bool has_lambda(const struct graph *graph)
@@ -515,9 +506,7 @@ static void put_go(struct job *job)
     char words[256];
     if (change__renew(&self->change, job, put_go))
         return;
-    if (job->grants != NULL && job->client->map->level < PERMISSIONS_LEVEL)
-        level__refuse(job, put_go, SLUICE_FORBIDDEN, "below cluster level 4, graphs need the role admin for all keys");
-    else if (grants__graph(job, job->name) != map_graph_find(job->client->map, job->name))
+    if (grants__graph(job, job->name) != map_graph_find(job->client->map, job->name))
         job__fail(
             job, SLUICE_CONFLICT,
             "a graph that this token does not own has this name; names are shared by all teams, so choose another");

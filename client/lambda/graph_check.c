@@ -23,29 +23,12 @@ static bool within(int kind, const char *text, const char *prefix)
 bool graph_check_watch(struct graph_check *self, const struct graph *graph, size_t vertex, int kind, const char *text)
 {
     const char *prefix = graph->vertices[vertex].prefix;
-    if (text != NULL && map_watch_is_fan_in(kind, text))
-        self->joining |= UINT64_C(1) << vertex;
     if (text != NULL && (kind >= MAP_WATCH_DELTAS || within(kind, text, prefix)))
         return true;
     (void)snprintf(self->error, sizeof(self->error),
                    "vertices[%zu].prefix is \"%.100s\", but %.48s watches \"%.100s\" with this config: make them agree",
                    vertex, prefix, graph->vertices[vertex].lambda, text == NULL ? "" : text);
     return false;
-}
-
-bool graph_check_batches(struct graph_check *self, const struct graph *graph)
-{
-    for (size_t i = 0; i < graph->vertex_count; i++) {
-        uint64_t joins = (self->batching >> i & 1) == 0 ? 0 : graph_downstream(graph, i) & self->joining;
-        if (joins == 0)
-            continue;
-        (void)snprintf(self->error, sizeof(self->error),
-                       "vertices[%zu], \"%s\", runs in batches, so the fan-in \"%s\" would join only one event of each "
-                       "batch; give the vertex \"batch\": 1",
-                       i, graph->vertices[i].name, graph->vertices[__builtin_ctzll(joins)].name);
-        return false;
-    }
-    return true;
 }
 
 static bool same_member(const json_t *left, const json_t *right, const char *name)

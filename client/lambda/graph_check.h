@@ -8,14 +8,11 @@
 
 /* Zero-initialize it. A function that returns false has set `error`. */
 struct graph_check {
-    uint64_t batching, joining; /* vertices with batches and with a fan-in, as the bits of masks */
     char error[GRAPH_ERROR_BYTES];
 };
 
-/* A stage may watch only the keys of its vertex. This also notes a fan-in. */
+/* A stage may watch only the keys of its vertex. */
 bool graph_check_watch(struct graph_check *self, const struct graph *graph, size_t vertex, int kind, const char *text);
-/* Below BATCH_SPLIT_LEVEL, a batch must not feed a fan-in: its writes have one origin, so one event would be joined. */
-bool graph_check_batches(struct graph_check *self, const struct graph *graph);
 /* Does the `former` document of the graph, which may be NULL, give this vertex the same backfill? */
 bool graph_check_same_backfill(const json_t *former, const struct graph_vertex *vertex);
 

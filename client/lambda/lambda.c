@@ -268,13 +268,11 @@ void lambda_job__replace(struct job *job)
     if (change__renew(&self->change, job, lambda_job__replace) ||
         !grants__admit(job, &self->change, lambda_job__replace))
         return;
-    if (job->client->map->level < REPLACE_LEVEL)
-        job__fail(job, SLUICE_UNPROCESSABLE, REPLACE_LEVEL_ERROR);
-    else if (!change__send(&self->change, job,
-                           json_pack("{s:s, s:s, s:o, s:o}", "change", REPLACE_CHANGE, "name", job->name, "from",
-                                     json_sprintf("%llu", (unsigned long long)self->from_ns), "to",
-                                     json_sprintf("%llu", (unsigned long long)self->to_ns)),
-                           replace_added))
+    if (!change__send(&self->change, job,
+                      json_pack("{s:s, s:s, s:o, s:o}", "change", REPLACE_CHANGE, "name", job->name, "from",
+                                json_sprintf("%llu", (unsigned long long)self->from_ns), "to",
+                                json_sprintf("%llu", (unsigned long long)self->to_ns)),
+                      replace_added))
         job__fail(job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
 
@@ -453,7 +451,7 @@ static void rollback_found(struct image *image, const struct reply *failed, stru
 /* Then the version in service does not become the one to roll back to. */
 static bool is_identical(const struct lambda_job *self)
 {
-    return self->job.client->map->level >= KEEPS_ROLLBACK_LEVEL && self->share == 0 && lambda_settings__unchanged(self);
+    return self->share == 0 && lambda_settings__unchanged(self);
 }
 
 /* Stores the uploaded file, after a copy of the one in service. */
@@ -468,33 +466,6 @@ static void keep_both(struct lambda_job *self)
         keep(self);
     else if (!image__fetch_copy(&self->image, &self->job, self->job.name, version, rollback_found))
         job__fail(&self->job, SLUICE_MEMORY, "no memory; the previous version stays in service");
-}
-
-/* What it registers that not all nodes know yet, as a message; NULL: nothing. */
-static const char *is_ahead(const struct lambda_job *self)
-{
-    const json_t *watch;
-    size_t i;
-    uint32_t level = self->job.client->map->level;
-    if (self->replaces && level < REPLACE_LEVEL)
-        return REPLACE_LEVEL_ERROR;
-    json_array_foreach(self->watches, i, watch)
-    {
-        json_int_t kind = json_integer_value(json_object_get(watch, "kind"));
-        if (kind == MAP_WATCH_DELTAS && level < MAP_LEVEL_DELTAS)
-            return "delta codecs need a higher cluster level; upgrade all nodes first";
-        if (kind == MAP_WATCH_TIMED && level < MAP_LEVEL_IDENTITY)
-            return "timers, windows and fan-in need cluster level 4; finish upgrading the nodes";
-        const char *text = json_string_value(json_object_get(watch, "pattern"));
-        if (kind == MAP_WATCH_TIMED && level < TIMER_DAILY_LEVEL && text != NULL &&
-            strncmp(text, TIMER_DAILY, strlen(TIMER_DAILY)) == 0)
-            return "daily timers need cluster level 7; finish upgrading the nodes";
-        if (kind == MAP_WATCH_TIMED && level < LISTED_LEVEL && text != NULL && registration_is_listed(text))
-            return LISTED_LEVEL_ERROR;
-        if (kind == MAP_WATCH_TIMED && self->options.batch > 1 && level < BATCH_SPLIT_LEVEL)
-            return "timers, windows and fan-in need cluster level 7 beside batches; upload this lambda without batch";
-    }
-    return NULL;
 }
 
 #define RECENT_NS (2 * NS_PER_S)
@@ -574,11 +545,8 @@ static void checked(struct ask *ask, const struct reply *reply)
     self->reset = lambda_settings__reset(self);
     if (self->watches == NULL)
         job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
-    else if (!lambda_job__watches_permitted(self) || !lambda_job__name_permitted(self) ||
-             (is_ahead(self) && change__await_nodes(&self->job, upload_go)))
+    else if (!lambda_job__watches_permitted(self) || !lambda_job__name_permitted(self))
         return;
-    else if (is_ahead(self))
-        job__fail(&self->job, SLUICE_UNPROCESSABLE, is_ahead(self));
     else if (apart && strcmp(self->isolation, "inprocess") == 0)
         job__fail(&self->job, SLUICE_UNPROCESSABLE,
                   "the nodes run lambdas only in sandboxes: use \"isolation\":\"process\" or omit it, or start the "
@@ -685,10 +653,6 @@ void lambda_job__validate(struct lambda_job *self)
     struct signature_claim claim;
     char words[256];
     const char *why = words;
-    if (self->implies_model) {
-        const bool known = self->job.client->map->level >= lambda_option_level("profile");
-        self->options.profile = known ? LAMBDA_PROFILE_MODEL : LAMBDA_PROFILE_STANDARD;
-    }
     keep_conventions(self);
     keep_deletes(self);
     if (!lambda_job__name_permitted(self)) /* the file is stored under the name before the map judges the change */
@@ -701,27 +665,14 @@ void lambda_job__validate(struct lambda_job *self)
         map_upload_admit(self->job.client->map, self->job.name, self->share != 0, words, sizeof(words));
     if (status == SLUICE_OK && self->order[0] != '\0')
         status = map_order_admit(self->job.client->map, self->order, words, sizeof(words));
-    const char *used = self->to_ns != 0             ? "\"to\""
-                       : self->pinning.pins != NULL ? LAMBDA_PINS
-                       : self->permissions != NULL  ? "a lambda with permissions"
-                       : self->from_ns != 0         ? "from"
-                       : self->identity[0] != '\0'  ? "identity"
-                       : is_bundle(self)            ? "a bundle"
-                                                    : NULL;
     struct lambda_options needed = self->options;
     needed.deletes &= !lambda_deletes_implied(self->job.client->map->level);
-    used = lambda_options_used(&needed, used);
+    const char *used = lambda_options_used(&needed, NULL);
     if (status == SLUICE_OK)
         status = map_option_admit(self->job.client->map, used, words, sizeof(words));
     if (status != SLUICE_OK && self->job.client->map->level < lambda_option_level(used) &&
         change__await_nodes(&self->job, upload_go))
         return;
-    if (status == SLUICE_OK && self->options.batch > 1 && self->options.cut == LAMBDA_CUT_ORIGIN &&
-        self->job.client->map->level < BATCH_SPLIT_LEVEL) {
-        status = SLUICE_INVALID;
-        why = "the manifest's batch needs the cut \"event\" below cluster level 7: the events of a batch have "
-              "different origins, and a run has one cut";
-    }
     if (status == SLUICE_OK) {
         signature_claim_make(self->job.client->map, lambda_job__signed_as(self), self->signature, &claim);
         status = signature_admit(&claim, self->sha256, &why);

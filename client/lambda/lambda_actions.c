@@ -43,8 +43,7 @@ static void changed_shows(struct job *job)
 {
     struct lambda_job *self = (struct lambda_job *)job;
     const struct map_lambda *lambda = map_lambda_find(job->client->map, self->job.name);
-    if (lambda == NULL && self->copies.job == NULL &&
-        (job->client->map->level >= KEEPS_ROLLBACK_LEVEL || copies__needed(job->client->map))) {
+    if (lambda == NULL && self->copies.job == NULL) {
         copies__delete(&self->copies, job, changed_shows);
         return;
     }

@@ -37,7 +37,7 @@ struct progress {
 /* Of the backfill that is running. `beside`: of the one in order that runs beside it instead. */
 static struct progress sum(const json_t *document, const struct map *map, const struct map_lambda *lambda, bool beside)
 {
-    const uint64_t started_ns = map->level >= MAP_LEVEL_BACKFILL_QUEUE && !beside ? lambda->background.started_ns : 0;
+    const uint64_t started_ns = beside ? 0 : lambda->background.started_ns;
     const char *member = beside ? BACKFILL_BESIDE : "backfill";
     struct progress self = {.finished = true};
     for (size_t i = 0; i < map->shard_count; i++) {
@@ -128,8 +128,7 @@ static json_t *describe(const struct map *map, const struct map_lambda *lambda, 
 /* The backfill in order, if a later one with "to" has started beside it. Else NULL. */
 static json_t *describe_beside(const json_t *document, const struct map *map, const struct map_lambda *lambda)
 {
-    if (map->level < MAP_LEVEL_BACKFILL_QUEUE || lambda->background.started_ns == 0 || lambda->from_ns == 0 ||
-        lambda->from_cancelled)
+    if (lambda->background.started_ns == 0 || lambda->from_ns == 0 || lambda->from_cancelled)
         return NULL;
     return describe(map, lambda, NULL, backfill_is_narrowed(lambda, false), sum(document, map, lambda, true));
 }

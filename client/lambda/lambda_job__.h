@@ -30,7 +30,7 @@ struct lambda_job {
     json_t *reset;       /* see lambda_settings__reset */
     json_t *permissions; /* NULL: unrestricted */
     bool replaces;       /* its backfill does; `from_ns` and `to_ns` are then event times */
-    bool implies_model;  /* its profile is "model" if the cluster's level allows that */
+    bool implies_model;  /* its bundle makes its profile "model" */
     char *manifest_json; /* of an upload, until the newest map is known */
     struct lambda_options options;
     struct pinning pinning;

@@ -79,10 +79,6 @@ static bool rename_permitted(struct lambda_job *self)
         (void)snprintf(words, sizeof(words), "renamed_from names a lambda that this token does not own");
     } else if (renamed != NULL && strcmp(renamed->name, self->job.name) != 0) {
         status = rename_admit(map, renamed, self->job.name, words, sizeof(words));
-    } else if (json_object_get(self->manifest, FIRST_NAME) != NULL && map->level < RENAME_LEVEL) {
-        status = SLUICE_UNPROCESSABLE;
-        (void)snprintf(words, sizeof(words), "a renamed lambda needs cluster level %u; upgrade all nodes first",
-                       RENAME_LEVEL);
     }
     if (status != SLUICE_OK)
         job__fail(&self->job, status, words);

@@ -49,7 +49,7 @@ bool outdated_note(struct outdated *self, const struct map *map, const char *key
                    struct withdrawn_range range)
 {
     range = (struct withdrawn_range){MAX(MIN(range.from, REPLACE_NO_END), 1), MIN(range.to, REPLACE_NO_END)};
-    for (size_t i = 0; map != NULL && map->level >= REPLACE_LEVEL && i < map->lambda_count; i++) {
+    for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
         const struct map_lambda *each = &map->lambdas[i];
         const bool is_event = watches(each, key, size), is_joined = joins(each, key, size);
         if (!is_event && !is_joined)

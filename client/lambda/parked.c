@@ -195,8 +195,7 @@ static uint32_t left_ms(const struct job *job)
 static void finish(struct parked_job *self)
 {
     const struct map *map = self->job.client->map;
-    const struct map_lambda *lambda =
-        self->events > 0 && !self->skip && map->level >= STAGES_LEVEL ? map_lambda_find(map, self->job.name) : NULL;
+    const struct map_lambda *lambda = self->events > 0 && !self->skip ? map_lambda_find(map, self->job.name) : NULL;
     json_t *outdated = lambda != NULL ? outdated_by_lag(map, lambda, self->earliest, self->job.grants) : NULL;
     if (self->events > 0 || self->key == NULL)
         job__answer_document(&self->job,
@@ -378,16 +377,11 @@ static void go_on(struct parked_job *self)
 static void parked_go(struct job *job)
 {
     struct parked_job *self = (struct parked_job *)job;
-    char words[256];
     const struct map_lambda *lambda = grants__lambda(job, self->job.name);
-    enum sluice_status status =
-        map_option_admit(job->client->map, self->pinning.pins != NULL ? LAMBDA_PINS : NULL, words, sizeof(words));
-    if ((lambda == NULL || status != SLUICE_OK) && change__renew(&self->change, job, parked_go))
+    if (lambda == NULL && change__renew(&self->change, job, parked_go))
         return;
     if (lambda == NULL)
         job__fail(job, SLUICE_NOT_FOUND, "there is no such lambda");
-    else if (status != SLUICE_OK)
-        job__fail(job, status, words);
     else if (!pinning__resolve(&self->pinning, job, lambda->permissions, parked_go))
         read_page(self);
 }

@@ -17,7 +17,7 @@ static uint64_t time_of(const json_t *cursor, const char *name)
 }
 
 /* A write gets its timestamp before it commits, so events after this time may be yet to come. A shard has no cursor
- * while it has no leader, or while its leader loads the lambda. Nodes of earlier releases report no closed time. */
+ * while it has no leader, or while its leader loads the lambda. */
 static uint64_t shard_closed(const json_t *cursors, uint32_t shard)
 {
     uint64_t closed = 0;
@@ -154,7 +154,7 @@ static void ask_nodes(struct job *job)
     const struct map_lambda *lambda = find_lambda(job);
     (void)snprintf(self->asked, sizeof(self->asked), "%s", lambda != NULL ? lambda->name : job->name);
     self->gather.prompt = true;
-    /* The NUL after the name asks for closed times, which can cost a sync. Earlier releases ignore it. */
+    /* The NUL after the name asks for closed times, which can cost a sync. */
     if (!gather__start(&self->gather, job, WIRE_LAMBDA_STATUS, self->asked, strlen(self->asked) + self->closing,
                        gathered))
         job__fail(job, SLUICE_MEMORY, "no memory for the request");

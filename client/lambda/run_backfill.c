@@ -120,8 +120,8 @@ static bool is_whole(const struct sluice_operation *operation)
     return operation->kind != SLUICE_PATCH && !operation->if_match && !operation->if_absent;
 }
 
-/* Gives a put the labels of its verdict. False: it makes sense only as a change of the current value, or the cluster's
- * level has no room for them. */
+/* Gives a put the labels of its verdict. False: it makes sense only as a change of the current value, or they
+ * do not fit. */
 static bool place(const struct effect *self, struct sluice_operation *put, struct stored_labels *labels)
 {
     const struct run_origin *origin = &self->write->origin;
@@ -133,8 +133,7 @@ static bool place(const struct effect *self, struct sluice_operation *put, struc
         return self->precedence.verdict == PRECEDENCE_CURRENT;
     if (backdated || replaces) {
         if (!labels_mark(put->labels, put->labels_size, backdated ? BACKDATED_LABEL : REPLACES_LABEL, 0, labels) ||
-            (backdated && replaces && !labels_add_name(labels, REPLACES_LABEL)) ||
-            !labels_suit_level(labels->text, labels->size, self->client->map->level))
+            (backdated && replaces && !labels_add_name(labels, REPLACES_LABEL)))
             return !backdated;
         put->labels = labels->text;
         put->labels_size = labels->size;
@@ -246,7 +245,7 @@ static void query_start(struct job *job)
         job__fail(job, SLUICE_MEMORY, "no memory for the request");
         return;
     }
-    if (job->client->map->level >= RUN_MARKS_LEVEL && run_origin_asks(&write->origin))
+    if (run_origin_asks(&write->origin))
         describe(self->effect, &self->query->precedence);
     job__ask_key(job, &self->ask, self->query, query_replied);
     ask__start(&self->ask);

@@ -23,8 +23,8 @@ static struct sluice_operation operation_of(const struct lambda_write *write)
         .data = write->value,
         .value = write->owner,
         .data_size = write->value_size,
-        .if_match = write->probe || (write->flags & WIRE_IF_VERSION) != 0,
-        .if_version = write->probe ? UINT64_MAX : write->if_version, /* no version has that number */
+        .if_match = (write->flags & WIRE_IF_VERSION) != 0,
+        .if_version = write->if_version,
         .if_absent = (write->flags & WIRE_IF_ABSENT) != 0,
         .if_present = (write->flags & WIRE_IF_PRESENT) != 0,
         .has_object_time = (write->flags & WIRE_OBJECT_TIME) != 0,
@@ -48,7 +48,7 @@ static void write_value(struct sluice_client *client, const struct sluice_call *
     as->watermark = write->watermark;
     as->origin_time = write->origin.time;
     as->reference = write->reference.magic != 0 ? &write->reference : NULL;
-    if (as->run != NULL && (run_origin_asks(&write->origin) || (write->remove && write->backfill_to != 0)))
+    if (run_origin_asks(&write->origin) || (write->remove && write->backfill_to != 0))
         run_backfill__write(client, write, &request, as, done, arg);
     else
         write__as(client, &request, as, done, arg);
@@ -104,7 +104,7 @@ void run__write_as(struct sluice_client *client, const struct sluice_call *call,
         write_value(client, call, write, as, done, arg);
         return;
     }
-    struct forwarded *self = malloc(sizeof(*self) + (as->run != NULL ? as->run->size : 0));
+    struct forwarded *self = malloc(sizeof(*self) + as->run->size);
     if (self == NULL) {
         done(arg, &(struct sluice_answer){.status = SLUICE_MEMORY, .detail = "no memory for the request"});
         return;
@@ -116,8 +116,7 @@ void run__write_as(struct sluice_client *client, const struct sluice_call *call,
                                .deadline_ns = job__deadline(client, call),
                                .done = done,
                                .arg = arg};
-    if (as->run != NULL)
-        self->as.run = memcpy(self->run, as->run, as->run->size);
+    self->as.run = memcpy(self->run, as->run, as->run->size);
     const struct sluice_get get = {.call.timeout_ms = call->timeout_ms,
                                    .key = write->source,
                                    .key_size = write->source_size,
@@ -130,13 +129,12 @@ void run__write(struct sluice_client *client, const struct sluice_call *call, co
 {
     const struct wire_run fields = {.generation = write->generation, .origin = write->origin};
     const struct run_head head = run_head__make(fields, write->map_stamp, write->oldest, write->link);
-    const bool has_head = write->map_stamp != 0 || (client->map != NULL && client->map->level >= RUN_LEVEL);
     union {
         struct wire_run run;
         uint8_t room[sizeof(head) + EVIDENCE_BYTES_MAX];
     } whole;
     run_head__put(&head, write->evidence, &whole.run);
-    struct write__identity as = {.run = has_head ? &whole.run : NULL};
+    struct write__identity as = {.run = &whole.run};
     run_past__note_write(client, write->client, 0, write);
     run__write_as(client, call, write, &as, done, arg);
 }

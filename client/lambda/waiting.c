@@ -6,7 +6,6 @@
 #include "client/control__.h"
 #include "client/lambda/lambda__.h"
 #include "client/lambda/runs__.h"
-#include "client/level.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/restored.h"
 
@@ -205,10 +204,7 @@ static void resume_go(struct job *job)
     const struct map_lambda *lambda = map_lambda_find(map, self->lambda);
     (void)snprintf(self->first_name, sizeof(self->first_name), "%s",
                    lambda != NULL ? map_lambda_first_name(lambda) : "");
-    if (map->level < WAITING_LEVEL)
-        level__refuse(job, resume_go, SLUICE_INVALID,
-                      "restoring waiting events needs cluster level 6; finish upgrading the nodes");
-    else if (map->history.restore.until_ns != (uint64_t)self->at)
+    if (map->history.restore.until_ns != (uint64_t)self->at)
         job__fail(job, SLUICE_CONFLICT, "this store was not restored to the time of these events' backup");
     else if (self->ends != NULL)
         write_ends(self);

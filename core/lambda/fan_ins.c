@@ -9,8 +9,7 @@
 #include "core/lambda/lambda__.h"
 #include "protocol/lambda/stages.h"
 
-#define BRANCHES_LEVEL 7U
-#define BIT(vertex)    (UINT64_C(1) << (vertex))
+#define BIT(vertex) (UINT64_C(1) << (vertex))
 
 static const struct map_lambda *stage_of(const struct map *map, const char *graph, const struct graph_vertex *vertex)
 {
@@ -123,8 +122,7 @@ void lambda__fan_ins_follow(struct lambda_host *self, const struct map *map)
     free(delivery->branches);
     delivery->branch_count = 0;
     /* Without memory, stages skip by themselves until the next map. */
-    delivery->branches =
-        map->level < BRANCHES_LEVEL ? NULL : calloc(map->lambda_count + 1, sizeof(*delivery->branches));
+    delivery->branches = calloc(map->lambda_count + 1, sizeof(*delivery->branches));
     for (size_t i = 0; delivery->branches != NULL && i < map->graph_count; i++) {
         const struct map_graph *entry = &map->graphs[i];
         size_t skipping = 0;

@@ -391,7 +391,7 @@ void lambda_feed_peers(struct lambda_feed *feed, uint64_t nodes);
 /* Events up to this platform time may have been in the hands of a former leader, which may have parked them. Before the
  * first offer. */
 void lambda_feed_inherits(struct lambda_feed *feed, uint64_t time);
-/* From RUN_LEVEL on, before the first offer: a number above that of every earlier feed of this lambda and shard. */
+/* Before the first offer: a number above that of every earlier feed of this lambda and shard. */
 void lambda_feed_generation(struct lambda_feed *feed, uint64_t generation);
 /* Before an offer: the ballot of that revision's entry. Writes that hand its value on can then refer to it. */
 void lambda_feed_ballot(struct lambda_feed *feed, uint64_t revision, uint64_t ballot);

@@ -7,18 +7,14 @@
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/checkpoint.h"
 
-bool lambda_deferred__allow(struct node__feed *feed)
+void lambda_deferred__allow(struct node__feed *feed)
 {
     const struct node *node = feed->lambdas->node;
-    if (feed->defers || feed->triggers)
-        return false;
+    if (feed->triggers)
+        return;
     const struct slice checkpoint =
         host_checkpoint(node->host, feed->group, author_feed(feed->cursor, feed->group, feed->epoch));
-    if (checkpoint.size == 0 && node__map(node)->level < RUN_CHECKPOINT_LEVEL) /* the map may be out of date */
-        return false;
     lambda_feed_allow_deferring(feed->sink, feed->everywhere ? (struct slice){0} : checkpoint);
-    feed->defers = true;
-    return true;
 }
 
 static bool reread(void *arg, struct key_backlog *backlog, size_t *steps)

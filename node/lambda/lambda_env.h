@@ -61,8 +61,6 @@ struct node__feed {
     uint64_t epoch;
     bool triggers;   /* of a trigger pool */
     bool narrowed;   /* see struct map_former */
-    bool fenced;     /* it has a generation */
-    bool defers;     /* see lambda_deferred.c */
     bool everywhere; /* the lambda runs on every replica */
     uint64_t events; /* then: so many were taken, which numbers them */
     struct {
@@ -115,8 +113,8 @@ bool lambda_backfill__may_grow(const struct node__feed *feed);
 /* Is it a background feed that needs its shard no more? */
 bool lambda_backfill__finished(const struct node__feed *feed);
 
-/* lambda_deferred.c. Lets the feed defer events if the cluster's level allows it. True: it could not before. */
-bool lambda_deferred__allow(struct node__feed *feed);
+/* lambda_deferred.c. Lets a feed of stored events defer them. */
+void lambda_deferred__allow(struct node__feed *feed);
 /* The feed goes on at the next of these calls. `room`: a queue has got room since the last one. */
 void lambda_deferred__wait(struct node__feed *feed);
 void lambda_deferred__refill(struct node__lambdas *self, bool room);

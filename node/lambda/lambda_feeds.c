@@ -275,9 +275,7 @@ static enum sluice_status sink_start(struct node__lambdas *self, struct node__fe
     if (status != SLUICE_OK || feed->everywhere)
         return status;
     lambda_feed_inherits(feed->sink, host_time(self->node->host));
-    feed->fenced = node__map(self->node)->level >= RUN_LEVEL;
-    if (feed->fenced)
-        lambda_feed_generation(feed->sink, next_generation(self, feed->group));
+    lambda_feed_generation(feed->sink, next_generation(self, feed->group));
     return status;
 }
 
@@ -328,7 +326,7 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         lambda_backfill__passed(feed, from - 1);
     else
         lambda_feed_locate(feed->sink, node__map(node));
-    (void)lambda_deferred__allow(feed);
+    lambda_deferred__allow(feed);
     lambda_feed_serve(feed->sink, lambda, canary, share, feed->upcoming);
     if (feed->backfill.first != 0)
         lambda_feed_backfill(feed->sink, &feed->backfill);
@@ -428,7 +426,7 @@ static void feed_follow(struct node__lambdas *self, struct node__feed *feed, str
     }
     versions_set(feed, lambda, canary, share);
     bool others = before.lambda != lambda || before.canary != canary || before.upcoming != feed->upcoming;
-    if (lambda_deferred__allow(feed) || others || before.share != share)
+    if (others || before.share != share)
         lambda_feed_serve(feed->sink, lambda, canary, share, feed->upcoming);
     if (feed->source != NULL && lambda_backfill__finished(feed)) {
         host_feed_stop(feed->source);
@@ -478,9 +476,7 @@ void lambda_feeds__sync(struct node__lambdas *self)
         lambda_host_each(self->host, feeds_follow, self);
     for (struct node__feed *feed = self->feeds, *next; feed != NULL; feed = next) {
         next = feed->next;
-        bool outdated =
-            !feed->fenced && !feed->everywhere && !feed->triggers && node__map(self->node)->level >= RUN_LEVEL;
-        if (!feed->wanted || outdated || lambda_backfill__obsolete(feed))
+        if (!feed->wanted || lambda_backfill__obsolete(feed))
             feed_free(self, feed);
     }
     if (!self->closed)

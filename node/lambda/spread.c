@@ -236,9 +236,9 @@ void spread__round(struct node__lambdas *self)
 
 static bool sizes_good(const struct wire_lambda_run *run, size_t size)
 {
-    size_t origin_size = (run->reserved & WIRE_LAMBDA_RUN_ORIGIN) != 0 ? sizeof(struct run_origin) : 0;
-    return size == sizeof(*run) + origin_size + (size_t)run->name_size + run->key_size + run->content_type_size +
-                       run->value_size &&
+    return (run->reserved & WIRE_LAMBDA_RUN_ORIGIN) != 0 &&
+           size == sizeof(*run) + sizeof(struct run_origin) + (size_t)run->name_size + run->key_size +
+                       run->content_type_size + run->value_size &&
            run->name_size > 0 && run->name_size <= LAMBDA_NAME_BYTES_MAX && run->key_size > 0 &&
            run->key_size <= WIRE_KEY_BYTES_MAX && run->content_type_size <= WIRE_STORED_TYPE_BYTES_MAX &&
            run->value_size <= WIRE_EVENT_BYTES_MAX;
@@ -299,9 +299,7 @@ void spread__serve(struct node__lambdas *self, struct fabric_link *link, const s
     visit->key = visit->texts;
     visit->content_type = visit->key + run.key_size;
     visit->value = visit->content_type + run.content_type_size;
-    visit->origin = (struct run_origin){.time = run.time, .object_time = run.object_time};
-    if ((run.reserved & WIRE_LAMBDA_RUN_ORIGIN) != 0)
-        memcpy(&visit->origin, visit->value + run.value_size, sizeof(visit->origin));
+    memcpy(&visit->origin, visit->value + run.value_size, sizeof(visit->origin));
     visit->next = self->visits;
     self->visits = visit; /* looked at by the end of the round */
 }

@@ -1,4 +1,4 @@
-/* Who wrote a version, as its log entry tells. From RUN_LEVEL on. Frozen layout, little-endian. */
+/* Who wrote a version, as its log entry tells. Frozen layout, little-endian. */
 #ifndef SLUICE_AUTHOR_H
 #define SLUICE_AUTHOR_H
 

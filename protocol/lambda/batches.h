@@ -2,11 +2,11 @@
 #ifndef PROTOCOL_BATCHES_H
 #define PROTOCOL_BATCHES_H
 
-/* From this level on, a write of a lambda with batches names its event in wire_effect_more.member, and the reply to a
- * request for a run may have one record of evidence for each event. */
+/* A write of a lambda with batches names its event in wire_effect_more.member, and the reply to a request for a run may
+ * have one record of evidence for each event. Below this level, the map gives such a lambda the order "shard". */
 #define BATCH_SPLIT_LEVEL 7U
 
-/* A member is the position of an event in its run, from 1. It is 0 below that level and without batches. */
+/* A member is the position of an event in its run, from 1. It is 0 without batches. */
 #define BATCH_WHOLE 0xffffU /* the handler has named no event */
 
 #endif

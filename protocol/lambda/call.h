@@ -1,4 +1,4 @@
-/* Calls of pipelines, between libsluice and the nodes. Frozen, from CALL_LEVEL on. See docs/design/calls.md. */
+/* Calls of pipelines, between libsluice and the nodes. Frozen. See docs/design/calls.md. */
 #ifndef PROTOCOL_CALL_H
 #define PROTOCOL_CALL_H
 
@@ -29,7 +29,7 @@ uint64_t call_origin_id(const struct run_place *place);
 #define WIRE_CALL_REPORTS 40
 #define CALL_ORIGINS_MAX  64U
 
-/* From this level, an ID in that request may have CALL_CALLER_GONE set: the call's write was a trigger event, and
+/* An ID in that request may have CALL_CALLER_GONE set: the call's write was a trigger event, and
  * nobody waits for its result any more. Lambdas with LAMBDA_LATE_CALLS_DROP then drop its trigger events. */
 #define CALL_GONE_LEVEL  7U
 #define CALL_CALLER_GONE UINT64_C(1)

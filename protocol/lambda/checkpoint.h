@@ -2,7 +2,7 @@
  * that all events up to a revision are finished, except for the keys that it lists.
  *
  * The feed's shard stores it as a second cursor, whose value is the list, and appends it to each wire_fenced. Once that
- * is committed, it replaces the records of those events in the targets' ledgers. Frozen from RUN_CHECKPOINT_LEVEL on.
+ * is committed, it replaces the records of those events in the targets' ledgers. Frozen.
  */
 #ifndef PROTOCOL_CHECKPOINT_H
 #define PROTOCOL_CHECKPOINT_H
@@ -11,7 +11,6 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#define RUN_CHECKPOINT_LEVEL      6U
 #define RUN_CHECKPOINT_NAME_BYTES 18U
 #define RUN_LAGS_MAX              5000U
 /* In the run header of a WIRE_COMMAND_CURSOR: the checkpoint is committed, and is meant for the shard's ledgers. */

@@ -11,7 +11,7 @@
 #include "protocol/lambda/run.h"
 #include "protocol/map/map.h"
 
-/* In wire_lambda_run.reserved, from MAP_LEVEL_LABELS on. */
+/* In wire_lambda_run.reserved. */
 #define WIRE_LAMBDA_RUN_ERRAND 2u
 
 enum { ERRAND_TRIGGER = 1, ERRAND_TIMER = 2, ERRAND_REPLAY = 4 };

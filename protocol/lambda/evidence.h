@@ -1,4 +1,4 @@
-/* A run's evidence: the code that ran, and what it read. From EVIDENCE_LEVEL on, each stored result has a copy in its
+/* A run's evidence: the code that ran, and what it read. Each stored result has a copy in its
  * run header. docs/design/lambdas.md gives the reasons. Frozen layout; "number" is a varint.
  *
  * Head: the size in units of 8 bytes (1 byte), the flags (1), the omitted items (2), the lambda's name (a size byte and

@@ -64,23 +64,11 @@ static double skipped_share(const struct load *load)
     return ratio(load->skipped, load->skipped + load->results + load->parked);
 }
 
-/* A node of an earlier release has only totals since its start. */
-static void add_totals(struct load *load, const json_t *node)
-{
-    load->backlog_s = MAX(load->backlog_s, number(node, "lag_ns") / 1e9);
-    if (number(node, "queued") > 0 && 2 * number(node, "failures") > number(node, "runs")) {
-        load->runs += number(node, "runs");
-        load->failures += number(node, "failures");
-    }
-}
-
 static void add_node(struct load *load, const json_t *lambda, const json_t *node)
 {
     const json_t *recent = json_object_get(node, "recent");
-    if (recent == NULL) {
-        add_totals(load, node);
+    if (recent == NULL)
         return;
-    }
     const double workers = number(recent, "workers"), running = number(recent, "running");
     const double busy = ratio(number(recent, "busy_ns"), number(recent, "window_ns"));
     load->runs += number(recent, "runs");

@@ -6,8 +6,8 @@
 
 struct json_t;
 
-/* Takes a Lambda and returns its LambdaHealth, both as in openapi.yaml; NULL without memory. The status may come from
- * an earlier release. `join_error` is the message of wait_for_check, or NULL. */
+/* Takes a Lambda and returns its LambdaHealth, both as in openapi.yaml; NULL without memory. `join_error` is the
+ * message of wait_for_check, or NULL. */
 struct json_t *lambda_health(const struct json_t *lambda, const char *join_error);
 
 #endif

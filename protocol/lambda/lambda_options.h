@@ -26,7 +26,7 @@ enum lambda_profile { LAMBDA_PROFILE_STANDARD, LAMBDA_PROFILE_MODEL };
 #define LAMBDA_MODEL_LOAD_TIMEOUT_MS 120000U
 #define LAMBDA_MODEL_DEADLINE_MS     60000U
 #define LAMBDA_MODEL_MEMORY_MIB      4096U
-/* In WIRE_LAMBDA_CHECK, from level 6 on: the upload has LAMBDA_PROFILE_MODEL. */
+/* In WIRE_LAMBDA_CHECK: the upload has LAMBDA_PROFILE_MODEL. */
 #define WIRE_FLAG_MODEL (1U << 21)
 
 /* What a lambda's values and times mean. The meaning of each is frozen: a release that changes one adds another, and

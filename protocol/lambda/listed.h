@@ -5,9 +5,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#define LISTED_MARK        " listed"
-#define LISTED_LEVEL       7U
-#define LISTED_LEVEL_ERROR "on_results needs cluster level 7; finish upgrading the nodes"
+#define LISTED_MARK " listed"
 
 static inline bool registration_is_listed(const char *text)
 {

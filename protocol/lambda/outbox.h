@@ -7,7 +7,7 @@
 
 /* Writes the outbox to `out`, which is zeroed, and returns its size: 0 if there is nothing to keep. With NULL it only
  * returns the size. Triggers are left out, because they are sent at most once. The writes share the first's origin,
- * trace context and evidence; others need BATCH_SPLIT_LEVEL. `earlier` may be NULL; it needs RUN_CHAIN_LEVEL. */
+ * trace context and evidence unless they have their own. `earlier` may be NULL. */
 size_t outbox_write(const struct lambda_write *writes, size_t count, const struct run_earlier_writes *earlier,
                     uint8_t *out);
 /* All zero if no earlier run had unsent writes. */

@@ -1,4 +1,4 @@
-/* What a lambda may read and write, and which callers may manage it. From PERMISSIONS_LEVEL on.
+/* What a lambda may read and write, and which callers may manage it.
  *
  * A lambda's permissions are a JSON object, the same in manifests, the cluster map, backups and the status:
  *

@@ -1,5 +1,5 @@
-/* Keeps the results of old events from displacing those of newer ones; see docs/design/results.md. Frozen from cluster
- * level 6 on, little-endian.
+/* Keeps the results of old events from displacing those of newer ones; see docs/design/results.md. Frozen,
+ * little-endian.
  *
  * Before a write for which run_origin_asks, the sender asks the key's shard for a verdict. A write whose origin has
  * RUN_ORIGIN_BACKGROUND or RUN_ORIGIN_DATED then carries the verdict's guard as its `request_digest`, or 0 for none. If
@@ -19,7 +19,7 @@
 /* In the run header of a live event's delete: it leaves a tombstone even if the key has no value, so that a backfill
  * finds a newer result there. */
 #define WIRE_RUN_TOMBSTONE 64U
-/* From RUN_MARKS_LEVEL on, with WIRE_RUN_CHAINED: the guard is no revision, but the sequence number of an earlier write
+/* With WIRE_RUN_CHAINED: the guard is no revision, but the sequence number of an earlier write
  * of the same client. That write must have made the key's latest version, as its current value. */
 #define WIRE_RUN_SUCCEEDS 512U
 

@@ -13,10 +13,9 @@
 #include "protocol/lambda/stages.h"
 #include "protocol/map/map.h"
 
-#define REPLACE_LEVEL       7U
-#define REPLACE_LEVEL_ERROR "replacing results needs cluster level 7; finish upgrading the nodes"
-#define REPLACE_NO_END      ((uint64_t)INT64_MAX)
-#define REPLACE_MARKS       (RUN_ORIGIN_MARKS & ~RUN_ORIGIN_DATED) /* of its events */
+#define REPLACE_LEVEL  7U
+#define REPLACE_NO_END ((uint64_t)INT64_MAX)
+#define REPLACE_MARKS  (RUN_ORIGIN_MARKS & ~RUN_ORIGIN_DATED) /* of its events */
 
 #define REPLACE_CHANGE "lambda_replace" /* adds one to the lambda "name", with "from" and "to" */
 /* Ends the "phase" of the one that has "started_ns", perhaps with a "refusal". While it waits, that cancels it,

@@ -1,4 +1,4 @@
-/* What unfinished pipelines need to know after a restore; see docs/design/lambdas.md. Frozen from cluster level 6 on.
+/* What unfinished pipelines need to know after a restore; see docs/design/lambdas.md. Frozen.
  *
  * A version takes an *origin tag* through a backup and its restore: a 54-bit hash of its origin's ID, above two flags.
  * 0 means that it has none. A backup's range or listing asks for tags from a time on. Each record

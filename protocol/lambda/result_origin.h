@@ -1,5 +1,5 @@
 /* The origin of a result through a backup and its restore, if the result has no event time of its own.
- * Frozen from RESULT_ORIGIN_LEVEL on. See docs/design/results.md.
+ * Frozen. See docs/design/results.md.
  *
  * Its text is the two times as 16 hexadecimal digits each, and two digits of flags. A restored version has that text as
  * a hidden line before the labels of its stored type (protocol/stored_type.h). A backup has it as the label

@@ -1,4 +1,4 @@
-/* What the runs of lambdas send to shards, from cluster level 4 on. Frozen layouts, little-endian.
+/* What the runs of lambdas send to shards. Frozen layouts, little-endian.
  *
  * A command of version 2 has a `wire_run` between its header and its operations. docs/design/lambdas.md explains the
  * protocol. A *feed* is one lambda's subscription to one shard in one epoch. Its ID is also the client ID of its
@@ -120,16 +120,16 @@ static inline bool run_origin_only_dated(const struct run_origin *origin)
 #define WIRE_RUN_LISTS   2u /* of WIRE_COMMAND_FENCE: the reply is a wire_fenced */
 /* With WIRE_RUN_COMMITS, for a batch: every earlier event of the feed belongs to this run or is finished. */
 #define WIRE_RUN_COVERS 4u
-/* From RUN_LEDGER_LEVEL on: the shard keeps the command's identity and outbox without a time limit, until the event is
+/* The shard keeps the command's identity and outbox without a time limit, until the event is
  * finished or the feed no longer exists. A uint64_t precedes the checks: the stamp of a map that is no older than the
  * feed. */
 #define WIRE_RUN_LEDGER 8u
 /* With WIRE_RUN_LEDGER: the oldest unfinished event of a feed needs this command, so the shard takes it however much it
  * holds. In a commit it also says that all earlier events are finished. */
 #define WIRE_RUN_OLDEST 16u
-/* From RUN_CHAIN_LEVEL on, with WIRE_RUN_LEDGER: a run_link follows the map stamp. */
+/* With WIRE_RUN_LEDGER: a run_link follows the map stamp. */
 #define WIRE_RUN_CHAINED 128u
-/* From EVIDENCE_LEVEL on: the run's evidence precedes the checks, and follows all parts of a fixed size. */
+/* The run's evidence precedes the checks, and follows all parts of a fixed size. */
 #define WIRE_RUN_EVIDENCE 256u
 
 /* Lets a feed send a command while its predecessor in the same shard is still on its way. Unless the shard has recorded
@@ -177,7 +177,7 @@ struct wire_commit {
 };
 _Static_assert(sizeof(struct wire_fenced) == 24 && sizeof(struct wire_commit) == 16, "frozen layout");
 
-/* Follows a wire_lambda_effect whose key_size has WIRE_EFFECT_MORE set. An older release refuses that size. */
+/* Follows a wire_lambda_effect whose key_size has WIRE_EFFECT_MORE set. */
 #define WIRE_EFFECT_MORE 0x80000000u
 struct wire_effect_more {
     uint64_t if_version, object_time, read_version;
@@ -188,7 +188,7 @@ struct wire_effect_more {
     uint16_t member; /* see protocol/lambda/batches.h */
 };
 _Static_assert(sizeof(struct wire_effect_more) == 32, "frozen layout");
-/* From EVIDENCE_LEVEL on, the whole key_size of a reply's first wire_lambda_effect: no effect follows, but evidence. */
+/* The whole key_size of a reply's first wire_lambda_effect: no effect follows, but evidence. */
 #define WIRE_EFFECT_EVIDENCE 0x20000000u
 /* In wire_lambda_run.reserved: a run_origin follows the value. */
 #define WIRE_LAMBDA_RUN_ORIGIN 1u
@@ -278,7 +278,6 @@ struct lambda_write {
     bool remove;
     bool trigger;  /* dispatch only, at most once: never sent again */
     bool internal; /* the key is below _sluice/ */
-    bool probe;    /* with `remove`: changes nothing. CONDITION_FAILED, or what the first write of this identity got */
     uint8_t codec; /* enum wire_codec if the value is a patch; else 0 */
     uint8_t flags; /* WIRE_IF_..., WIRE_OBJECT_TIME */
     uint64_t if_version, object_time;
@@ -304,7 +303,7 @@ struct run_feed {
     const char *name; /* of its cursor */
     uint32_t shard;
     uint64_t id;
-    uint64_t generation; /* 0: nobody can repeat its events, or the cluster is below RUN_LEVEL */
+    uint64_t generation; /* 0: nobody can repeat its events */
     uint64_t settled;
     uint64_t map_stamp; /* see WIRE_RUN_LEDGER; 0: its commands do not have that flag */
     /* For a move of its cursor, or NULL; see checkpoint.h. */

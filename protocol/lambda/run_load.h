@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* From this cluster level on, requests have terms, and lambdas may have the placement "auto". */
+/* From this cluster level on, the map lets lambdas have the placement "auto". */
 #define RUN_LOAD_LEVEL 6U
 /* In wire_lambda_run.reserved. */
 #define WIRE_LAMBDA_RUN_TERMS 4U
@@ -28,8 +28,8 @@ struct wire_run_load {
 enum {
     RUN_TERMS_MOVE = 1,    /* the key lives on the alternative node, and leaves it only for a clear gain */
     RUN_TERMS_ARRIVES = 2, /* the key's previous run was on another node, or the caller does not know where */
-    RUN_TERMS_SOURCE = 4,  /* the bits from RUN_TERMS_PLACE_SHIFT on are valid; earlier releases ignore both */
-    RUN_TERMS_JOIN = 8,    /* from cluster level 7: `join` is there */
+    RUN_TERMS_SOURCE = 4,  /* the bits from RUN_TERMS_PLACE_SHIFT on are valid */
+    RUN_TERMS_JOIN = 8,    /* `join` is there */
 };
 /* The place of the event's background backfill, counted from 1 at the end of the version's list. 0: it is in none. */
 #define RUN_TERMS_PLACE_SHIFT 8U

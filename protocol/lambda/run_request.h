@@ -5,8 +5,7 @@
 
 #include "protocol/lambda/run.h"
 
-/* On a write: its shard may hold it back for this long, so that it shares a sync with other work. Earlier releases
- * ignore the flag. */
+/* On a write: its shard may hold it back for this long, so that it shares a sync with other work. */
 #define WIRE_FLAG_UNHURRIED (1U << 29)
 #define RUN_UNHURRIED_MS    1000U
 

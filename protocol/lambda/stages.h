@@ -1,7 +1,7 @@
 /* Which lambdas feed which.
  *
- * Lambdas do not declare what they write, so the nodes note it. From STAGES_LEVEL on,
- * a lambda in the map has *outputs*: a sorted JSON list of texts, one of which begins each key that it has written. */
+ * Lambdas do not declare what they write, so the nodes note it. A lambda in the map has *outputs*: a
+ * sorted JSON list of texts, one of which begins each key that it has written. */
 #ifndef SLUICE_STAGES_H
 #define SLUICE_STAGES_H
 

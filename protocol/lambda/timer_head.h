@@ -7,9 +7,8 @@
 #define LAMBDA__STATE_USER  's'
 #define LAMBDA__STATE_TIMER 't'
 #define LAMBDA__TIMER_TYPE  "application/vnd.sluice.timer"
-/* How the registration of a daily timer begins, and the cluster level that it needs. */
-#define TIMER_DAILY       "every day "
-#define TIMER_DAILY_LEVEL 7U
+/* How the registration of a daily timer begins. */
+#define TIMER_DAILY "every day "
 
 /* The start of the value, which goes on with the registration's text, the key and, from cluster level 5, a window's
  * upstream (see core/lambda/timers/upstream__.h). */

@@ -5,8 +5,7 @@
 
 #include "protocol/lambda/run.h"
 
-#define WINDOW_ORIGIN_LEVEL 5U
-#define WINDOW_ORIGIN_MARK  UINT64_C(0xfffff00000000000)
+#define WINDOW_ORIGIN_MARK UINT64_C(0xfffff00000000000)
 
 static inline bool run_origin_is_window(const struct run_origin *origin)
 {

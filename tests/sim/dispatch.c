@@ -172,7 +172,6 @@ void sim_dispatch(struct sim_node *leader, struct lambda__run *run)
         carry(&errand, run->batch->events[i], run->batch->members[i].number, event->origin);
     lambda__batch_unref(run->batch);
     run->outcome = OUTCOME_DONE;
-    run->asked.reports = leader->lambda->engine.level >= RUN_LOAD_LEVEL;
     sim_lambda_step(leader, (struct delivery_input){.fact = DELIVERY_RAN, .run = run});
     errand.ticket = run->asked.ticket;
     errand.terms = run->asked.terms;

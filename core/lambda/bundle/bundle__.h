@@ -27,7 +27,6 @@ struct bundle_cache {
     char *folder;         /* a real path; NULL until the first bundle */
     pthread_mutex_t lock; /* held while anything in `folder` changes */
     atomic_bool stopping, stores_wheels;
-    atomic_uint level;
     pthread_mutex_t thread_lock;
     bool started;
     pthread_t thread;

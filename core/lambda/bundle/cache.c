@@ -133,7 +133,6 @@ struct bundle_cache *bundle_cache_create(const struct lambda_host_options *optio
 
 void bundle_cache_follow(struct bundle_cache *self, const struct map *map)
 {
-    atomic_store(&self->level, map->level);
     if (map_pool_find(map, WHEELS_POOL, strlen(WHEELS_POOL)) == NULL)
         return;
     atomic_store(&self->stores_wheels, true);
@@ -199,16 +198,6 @@ static bool provide(struct bundle__job *job, const struct bundle *bundle, const 
     return good;
 }
 
-static bool admit(struct bundle__job *job, const struct bundle *bundle)
-{
-    unsigned level = atomic_load(&job->cache->level);
-    if (level >= BUNDLE_LEVEL)
-        return bundle__wheels_claim(job, bundle);
-    return bundle__refuse(job,
-                          "a bundle needs cluster level %u, but the cluster works at level %u; upgrade all nodes first",
-                          BUNDLE_LEVEL, level);
-}
-
 /* The loader has other lambdas to load, and comes back. */
 static bool lock(struct bundle__job *job, bool waits)
 {
@@ -230,7 +219,7 @@ enum sluice_status bundle_install(struct bundle_cache *self, const char *file, c
         return job.status;
     }
     lambda__sha256(data, size, sha256);
-    if ((!upload || admit(&job, &bundle)) && lock(&job, upload)) {
+    if ((!upload || bundle__wheels_claim(&job, &bundle)) && lock(&job, upload)) {
         if (provide(&job, &bundle, sha256, root))
             (void)bundle__layout_write(&job, &bundle, root, file);
         pthread_mutex_unlock(&self->lock);

@@ -100,7 +100,7 @@ static bool describe(const struct lambda__event *event, json_t *record, const st
            json_object_set_new(record, PARKED_WRITES, json_integer(refused)) == 0 &&
            (count > 0 && fits ? set_outbox(record, writes, count, size)
                               : json_object_set_new(record, PARKED_OUTBOX, json_string("")) == 0) &&
-           lambda__record_origin(record, count > 0 ? &writes->origin : &event->origin, PARKED_RETRY_LEVEL) &&
+           lambda__record_origin(record, count > 0 ? &writes->origin : &event->origin) &&
            parked_retry_set(record, count > 0 && fits ? PARKED_RETRY_AUTOMATIC : PARKED_RETRY_MANUAL,
                             event->lambda->identity, event->lambda->version);
 }

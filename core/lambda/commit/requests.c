@@ -36,7 +36,7 @@ static uint64_t stamp_of(const struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
     const uint64_t stamp = lambda__map_stamp(feed);
-    if (feed->triggers && atomic_load(&feed->delivery->map_stamp) != 0)
+    if (feed->triggers)
         return RUN_TRIGGER_STAMP;
     const bool tagged =
         stamp != 0 && atomic_load(&feed->deferred.allowed) && !lambda__event_internal(event) && event->batch_end == 0;
@@ -88,10 +88,8 @@ static void set_origin(struct lambda__event *event)
     if (backfill_to != 0) {
         origin->cycle_hops |= RUN_ORIGIN_BACKGROUND;
         event->outbox.backfill_to = backfill_to;
-    } else if (atomic_load(&feed->delivery->level) >= RUN_MARKS_LEVEL) {
-        origin->cycle_hops |= event->replays && !lambda__event_resumed(event) ? RUN_ORIGIN_BACKGROUND : 0;
-    } else if (event->time <= feed->backfill_to) { /* a backfill in order replaces all results */
-        origin->cycle_hops &= ~RUN_ORIGIN_BACKGROUND;
+    } else if (event->replays && !lambda__event_resumed(event)) {
+        origin->cycle_hops |= RUN_ORIGIN_BACKGROUND;
     }
     if ((origin->cycle_hops & RUN_ORIGIN_DATED) != 0)
         weigh_dated(event);
@@ -126,7 +124,7 @@ void lambda__result_identify(struct lambda__event *event)
     set_origin(event);
     for (struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next) {
         if (effect->purpose != LAMBDA__EFFECT) {
-            effect->client = feed->generation != 0 ? run_own_client(feed->client) : feed->parked_client;
+            effect->client = run_own_client(feed->client);
             effect->sequence = run_sequence(number, effect->purpose == LAMBDA__SETTLED ? LAMBDA__INDEX_SETTLED : 0);
             continue;
         }
@@ -142,7 +140,7 @@ void lambda__result_identify(struct lambda__event *event)
     outbox->commit_kind = commit_kind_of(event);
     outbox->commit = outbox->commit_kind == LAMBDA__NO_COMMIT ? LAMBDA__DONE : LAMBDA__UNSENT;
     /* It differs between the results of an event, and almost surely between generations. */
-    if (outbox->map_stamp != 0 && atomic_load(&feed->delivery->level) >= RUN_CHAIN_LEVEL)
+    if (outbox->map_stamp != 0)
         outbox->run = ((uint32_t)lambda__mix(feed->generation) + 2 * event->results++) | 1;
 }
 
@@ -223,7 +221,6 @@ void lambda__write_fill(const struct lambda__event *event, struct lambda__effect
         .remove = effect->remove,
         .trigger = effect->trigger,
         .internal = effect->purpose != LAMBDA__EFFECT,
-        .probe = effect->purpose == LAMBDA__CLAIM,
         .codec = effect->codec,
         .flags = effect->flags,
         .if_version = effect->if_version,

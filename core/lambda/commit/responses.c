@@ -42,7 +42,7 @@ static enum sluice_status adopt(struct lambda__event *event, const struct run_co
     if (run_origin_in_background(&outbox->origin) && feed->background != 0)
         outbox->backfill_to = feed->backfill_to;
     outbox->builds_since = lambda__builds_since(event); /* the outbox does not say whether the run used state */
-    if (outbox->map_stamp != 0 && atomic_load(&feed->delivery->level) >= RUN_CHAIN_LEVEL)
+    if (outbox->map_stamp != 0)
         outbox->run = 1;
     for (struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next)
         effect->shard = commit->outbox_shard;
@@ -96,15 +96,9 @@ static void written(struct lambda__event *event, struct lambda__effect *effect, 
         fail(event, SLUICE_OK);
     } else if (status != SLUICE_OK && !run_write_refused(status) && (!effect->trigger || status == SLUICE_AGAIN)) {
         fail(event, status);
-    } else if (effect->purpose != LAMBDA__PARK || status != SLUICE_CONDITION_FAILED) {
+    } else {
         effect->progress = LAMBDA__DONE;
         effect->status = status;
-    } else if (event->time > event->item.feed->inherited) { /* claimed by a later leader, which stops this feed */
-        fail(event, SLUICE_EPOCH_LOST);
-    } else {
-        effect->purpose = LAMBDA__PARK_AFTER_ALL;
-        effect->sequence |= LAMBDA__INDEX_PARK_AFTER_ALL;
-        fail(event, SLUICE_OK);
     }
 }
 
@@ -168,15 +162,10 @@ static void report_record(struct lambda__event *event, const struct lambda__effe
 {
     struct lambda_feed *feed = event->item.feed;
     struct lambda__slot *slot = feed->slot;
-    if (effect->purpose == LAMBDA__CLAIM && effect->status == SLUICE_OK) {
-        lambda__say(slot, "%s was parked by the previous leader, and stays parked", lambda__event_label(event).text);
-        event->outbox.kind = LAMBDA__PARKS;
-        event->outbox.first = NULL;
-    }
     if (effect->purpose == LAMBDA__REFUSALS && effect->status != SLUICE_OK)
         lambda__warn(slot, "%s has lost the refused writes of %s, because their record was refused too: %s", slot->name,
                      lambda__event_label(event).text, sluice_status_text(effect->status));
-    if (effect->purpose != LAMBDA__PARK && effect->purpose != LAMBDA__PARK_AFTER_ALL)
+    if (effect->purpose != LAMBDA__PARK)
         return;
     event->lambda->trial.parked += !event->automatic;
     const uint64_t parked = slot->statistics.parked += !event->automatic;

@@ -106,11 +106,8 @@ static bool has_room(struct lambda__line *line)
 static bool launch(struct lambda__event *event, struct lambda__request *request)
 {
     struct lambda__line *line = event->line;
-    const struct lambda_feed *feed = event->item.feed;
-    /* The node restarts a feed that began below RUN_LEVEL. */
-    const bool too_early = event->outbox.states != NULL && feed->generation == 0 && !feed->triggers;
-    if (request == NULL || too_early) {
-        event->outbox.failure = too_early ? SLUICE_AGAIN : SLUICE_MEMORY;
+    if (request == NULL) {
+        event->outbox.failure = SLUICE_MEMORY;
         line->halted = true;
         lambda__line_touch(line);
         return false;

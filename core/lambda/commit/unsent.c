@@ -58,8 +58,7 @@ bool lambda__unsent_withholds(const struct lambda__event *event)
 static bool blocks(const struct lambda__event *event, enum sluice_status status)
 {
     const struct lambda_feed *feed = event->item.feed;
-    return status == SLUICE_QUOTA_EXCEEDED ||
-           (status == SLUICE_STORAGE_FULL && atomic_load(&feed->delivery->level) >= RUN_LEVEL) ||
+    return status == SLUICE_QUOTA_EXCEEDED || status == SLUICE_STORAGE_FULL ||
            (status == SLUICE_BUSY && event != feed->oldest && feed->oldest->stall.since_ns != 0);
 }
 

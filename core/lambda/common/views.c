@@ -84,14 +84,14 @@ json_t *lambda__record_of(const struct lambda__event *event)
 }
 
 /* As text, because JSON integers have only 63 bits here. */
-bool lambda__record_origin(json_t *record, const struct run_origin *origin, uint32_t level)
+bool lambda__record_origin(json_t *record, const struct run_origin *origin)
 {
-    return level < RUN_LEVEL || (json_object_set_new(record, "origin",
-                                                     json_sprintf("%llu %llu %llu", (unsigned long long)origin->time,
-                                                                  (unsigned long long)origin->object_time,
-                                                                  (unsigned long long)origin->id)) == 0 &&
-                                 (level < RUN_MARKS_LEVEL || run_origin_marks(origin) == 0 ||
-                                  json_object_set_new(record, "marks", json_integer(run_origin_marks(origin))) == 0));
+    return json_object_set_new(record, "origin",
+                               json_sprintf("%llu %llu %llu", (unsigned long long)origin->time,
+                                            (unsigned long long)origin->object_time, (unsigned long long)origin->id)) ==
+               0 &&
+           (run_origin_marks(origin) == 0 ||
+            json_object_set_new(record, "marks", json_integer(run_origin_marks(origin))) == 0);
 }
 
 struct lambda__label lambda__event_label(const struct lambda__event *event)

@@ -69,11 +69,10 @@ void lambda__away_go(struct lambda__run *run)
         lambda__event_wait(event, LAMBDA__FOR_RETRY, delivery->now_ns + (event->lambda->absent ? LAMBDA__TICK_NS : 0));
         return;
     }
-    event->route.ticket = ++delivery->tickets << 1 | (run->asked.reports ? LAMBDA__TICKET_REPORTS : 0);
+    event->route.ticket = ++delivery->tickets;
     run->asked.ticket = event->route.ticket;
     run->asked.timeout_ns = patience_ns(event->lambda);
-    if (run->asked.reports)
-        run->asked.terms = lambda__route_terms(event);
+    run->asked.terms = lambda__route_terms(event);
     lambda__event_become(event, LAMBDA__AWAY);
     lambda__event_alarm(event, delivery->now_ns + run->asked.timeout_ns);
 }

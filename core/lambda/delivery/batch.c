@@ -6,7 +6,7 @@
  * WIRE_RUN_COVERS. All earlier events of the feed are then either in the batch or finished, so a new leader needs only
  * the highest such number, whatever batches it would form itself. A joint result therefore needs a batch of one part.
  * Its writes keep their events' origins. A write that names no event has no origin, so its batch is discarded, and the
- * version's events run one by one from then on. Below BATCH_SPLIT_LEVEL, all writes get the origin of the first event.
+ * version's events run one by one from then on.
  *
  * A wide batch has events that need their own origins, or several parts. It forms once a result of the version has
  * named its events. If its result does not suit it, the events run again one by one, and the version forms no further
@@ -311,8 +311,7 @@ static void learn(const struct lambda__event *event, const struct lambda__outbox
 {
     struct lambda *lambda = event->lambda;
     bool named = false, unnamed = false;
-    if (lambda->results == LAMBDA__UNNAMED || lambda__event_internal(event) || lambda__event_is_input(event) ||
-        atomic_load(&lambda__delivery(event)->level) < BATCH_SPLIT_LEVEL)
+    if (lambda->results == LAMBDA__UNNAMED || lambda__event_internal(event) || lambda__event_is_input(event))
         return;
     for (const struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next) {
         unnamed |= effect->member == BATCH_WHOLE;

@@ -123,7 +123,7 @@ struct delivery_branch {
 struct delivery {
     struct delivery_options options;
     atomic_uint level;          /* of the cluster */
-    _Atomic uint64_t map_stamp; /* of the last map; 0 below RUN_LEDGER_LEVEL */
+    _Atomic uint64_t map_stamp; /* of the last map */
 
     /* Any thread's. */
     _Atomic(struct lambda__item *) intake;            /* the newest first */

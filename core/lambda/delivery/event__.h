@@ -11,13 +11,10 @@
 /* What is sent for an event: what the lambda wrote, and records of the event itself, see parked.c. */
 enum lambda__purpose {
     LAMBDA__EFFECT,
-    LAMBDA__PARK,  /* it is parked */
-    LAMBDA__CLAIM, /* it is not: decided before effects are sent, where a former leader may have parked it. Has the same
-                      identity as the record, so that one of the two counts */
-    LAMBDA__PARK_AFTER_ALL, /* a former leader had claimed it, and got no further */
-    LAMBDA__SETTLED,        /* what was parked is handled: the record goes */
-    LAMBDA__REFUSALS,       /* the record of its refused writes, see commit/refusals.c */
-    LAMBDA__STATE,          /* no effect: a name of the lambda's state that the run has used, see state.c */
+    LAMBDA__PARK,     /* it is parked */
+    LAMBDA__SETTLED,  /* what was parked is handled: the record goes */
+    LAMBDA__REFUSALS, /* the record of its refused writes, see commit/refusals.c */
+    LAMBDA__STATE,    /* no effect: a name of the lambda's state that the run has used, see state.c */
 };
 
 /* Of a commit or a write. */
@@ -261,7 +258,7 @@ struct json_t *lambda__record_read(const void *value, uint64_t size);
 /* A new reference to the event's own record if it is a replay, or else to one that names it. NULL: no memory. */
 struct json_t *lambda__record_of(const struct lambda__event *event);
 /* Adds the origin that a replay is to have. False: no memory. */
-bool lambda__record_origin(struct json_t *record, const struct run_origin *origin, uint32_t level) SLUICE_MUST_CHECK;
+bool lambda__record_origin(struct json_t *record, const struct run_origin *origin) SLUICE_MUST_CHECK;
 /* The map_key_place of the key whose event is to be handled again; MAP_SHARE_WHOLE: the record names none. */
 uint32_t lambda__replayed_place(const void *value, uint64_t size);
 /* Does this version watch the key? */

@@ -61,7 +61,6 @@ struct lambda_feed {
     bool replaces;          /* its backfill does, and may be newer than the lambda's version */
     uint64_t background;    /* the started_ns of the backfill that it runs beside the live feed; 0: it is that feed */
     uint64_t epoch, tag, client;
-    uint64_t parked_client;               /* who sends the records of parked events below RUN_LEVEL */
     uint64_t inherited;                   /* events up to this time may have been run by a former leader */
     uint64_t ballot_revision, ballot;     /* see lambda_feed_ballot */
     uint64_t generation;                  /* as in struct run_feed */

@@ -69,9 +69,8 @@ struct lambda__run {
     enum sluice_status status;
     const char *error;
     struct lambda__outbox *outbox; /* DELIVERY_RAN takes its contents */
-    /* For LAMBDA__JOB_ASK. The worker sets the first two, and DELIVERY_RAN fills in the rest. */
+    /* For LAMBDA__JOB_ASK. DELIVERY_RAN fills it in. */
     struct {
-        bool reports;    /* the request has room for terms */
         uint64_t ticket; /* 0: the event stays here after all */
         uint64_t timeout_ns;
         struct wire_run_terms terms;

@@ -197,8 +197,6 @@ struct wire_run_join lambda__join_bounds(const struct lambda__event *event)
     const struct lambda *lambda = event->lambda;
     if (event->item.feed->guest != NULL)
         return event->item.feed->guest->terms.join;
-    if (atomic_load(&lambda__delivery(event)->level) < STAGES_LEVEL)
-        return (struct wire_run_join){0};
     const uint64_t own = event->replays ? event->time : lambda__backfill_start(event);
     const bool is_final = lambda->inputs.has_sources && lambda_active(lambda);
     return (struct wire_run_join){.at_least = MAX(own, lambda->inputs.written),

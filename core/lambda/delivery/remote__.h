@@ -6,13 +6,11 @@
 #include "core/lambda/delivery/job__.h"
 
 #define LAMBDA__ERRAND_WAIT_NS (60 * NS_PER_S) /* so long an event waits for its turn on a selected node */
-#define LAMBDA__TICKET_REPORTS UINT64_C(1)     /* in a ticket: its request has terms, so the response has a report */
 
 /* Do its requests carry their events, so that any run can be another node's? */
 static inline bool lambda__sends_events(const struct lambda *lambda)
 {
-    return lambda->selects || lambda->placement == LAMBDA_AUTO ||
-           (lambda->absent && atomic_load(&lambda->slot->delivery->level) >= RUN_LOAD_LEVEL);
+    return lambda->selects || lambda->placement == LAMBDA_AUTO || lambda->absent;
 }
 
 /* away.c */

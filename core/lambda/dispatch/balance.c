@@ -311,8 +311,7 @@ static uint16_t stay_or_move(const struct balance *self, const struct balance_ev
         const uint64_t heard_ns = self->peers[node].heard_ns;
         struct wire_run_load load = load_of(self, event, node, NULL, now);
         /* Only a request reveals that a peer is faster. It refuses if it is not. */
-        if (self->has_reports && node != self->node && load.runs == 0 &&
-            (heard_ns == 0 || now > heard_ns + SPEED_EXPIRES_NS))
+        if (node != self->node && load.runs == 0 && (heard_ns == 0 || now > heard_ns + SPEED_EXPIRES_NS))
             load.run_us = known_or(load.run_us, run_us / 3);
         const uint64_t gain = gain_us(&terms, &load);
         if (gain > most || (gain == most && gain > 0 && rank(self, event, node) > rank(self, event, best))) {

@@ -36,11 +36,10 @@ struct balance_peer {
     uint32_t guests, backlog; /* the same for the peer's events and this node */
 };
 
-/* All zero at first, apart from the first four fields. */
+/* All zero at first, apart from the first three fields. */
 struct balance {
     uint16_t node;
     bool prefers_local;     /* the placement `auto` */
-    bool has_reports;       /* the cluster has reached RUN_LOAD_LEVEL */
     uint32_t default_slots; /* of a peer that has not reported */
 
     struct wire_run_load load; /* of this node, with `backlog` */

@@ -30,7 +30,6 @@ struct balance *lambda__balance(const struct lambda__event *event)
     const uint32_t processes = lambda->isolated ? lambda->options.limits.processes : 0;
     self->node = delivery->options.node;
     self->prefers_local = lambda->placement == LAMBDA_AUTO;
-    self->has_reports = atomic_load(&delivery->level) >= RUN_LOAD_LEVEL;
     self->default_slots = processes != 0 ? processes : delivery->options.workers;
     balance_observe(self, lambda__slots(lambda), lambda->calling + lambda->ready - overtaken, delivery->now_ns);
     return self;

@@ -124,10 +124,6 @@ int lambda__state_load(struct sluice_context *context, const char *name, struct 
     struct lambda__state_key key;
     if (name[0] < 'a' || name[0] > 'z' || name[1] == '\0' || context->reads_only)
         return SLUICE_LAMBDA_INVALID;
-    if (atomic_load(&context->host->delivery.level) < RUN_LEVEL) {
-        lambda__print(context->feed->slot, "state is available once all nodes run a release that has it");
-        return SLUICE_LAMBDA_UNAVAILABLE;
-    }
     lambda__state_key(context->lambda, name, &key);
     if (!context->reloads_state && load_cached(context, &key, out))
         return 0;

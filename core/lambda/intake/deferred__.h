@@ -23,7 +23,7 @@ struct lambda__deferred {
     unsigned backlog_count;
     uint64_t passed; /* all events up to this revision are finished, queued or deferred */
     /* Between the reactor and the workers. */
-    atomic_bool allowed;      /* the cluster has RUN_CHECKPOINT_LEVEL */
+    atomic_bool allowed;      /* its source can offer events again */
     atomic_bool enabled;      /* the serving version has the order "key" */
     atomic_bool used;         /* the feed has deferred an event at some time */
     atomic_bool wants_refill; /* a key is running out of queued events */

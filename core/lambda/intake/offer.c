@@ -24,13 +24,6 @@ static uint64_t queue_bytes_max(const struct lambda *lambda, bool skips)
     return lambda->slot->delivery->options.queue_bytes_max * (skips ? 16 : lambda->options.batch > 1 ? 4 : 1);
 }
 
-static uint64_t parked_client(const char *lambda, uint32_t shard, uint64_t epoch)
-{
-    char name[LAMBDA_NAME_BYTES_MAX + 16];
-    (void)snprintf(name, sizeof(name), "parked/%s", lambda); /* no lambda has a slash in its name */
-    return author_feed(name, shard, epoch);
-}
-
 struct lambda_feed *lambda__feed_start(struct lambda *lambda, const struct map_background *backfill, bool triggers,
                                        uint32_t shard, uint64_t epoch, uint64_t from_revision, uint64_t tag)
 {
@@ -62,7 +55,6 @@ struct lambda_feed *lambda__feed_start(struct lambda *lambda, const struct map_b
     }
     feed->beside_split = backfill == NULL && !triggers && backfill_is_split(&lambda->background, lambda->registered_ns);
     feed->client = author_feed(feed->name, shard, epoch);
-    feed->parked_client = parked_client(lambda->first_name, shard, epoch);
     feed->durable = feed->passed = from_revision > 0 ? from_revision - 1 : 0;
     push(feed, &feed->start);
     return feed;

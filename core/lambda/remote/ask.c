@@ -57,14 +57,13 @@ void lambda_host_reach(struct lambda_host *self, const struct map *map, uint64_t
 
 void lambda__ask(struct lambda_host *host, struct lambda__run *run)
 {
-    const size_t terms_size = atomic_load(&host->delivery.level) >= RUN_LOAD_LEVEL ? run_terms_size(&run->join) : 0;
+    const size_t terms_size = run_terms_size(&run->join);
     struct lambda_errand errand = {.node = run->event->route.node,
                                    .shard = run->feed->shard,
                                    .request = lambda__request_make(run->event, run->batch, terms_size)};
     bool asked = false;
     lambda__batch_unref(run->batch);
     run->outcome = errand.request != NULL ? OUTCOME_DONE : OUTCOME_NOWHERE;
-    run->asked.reports = terms_size > 0;
     run->asked.ticket = run->ended_ns = 0;
     pthread_mutex_lock(&host->lock);
     lambda__step(host, &(struct delivery_input){.fact = DELIVERY_RAN, .run = run});
@@ -74,8 +73,7 @@ void lambda__ask(struct lambda_host *host, struct lambda__run *run)
     if (errand.request != NULL && errand.ticket != 0 && lambda__env_enter(host)) {
         errand.timeout_ms = (uint32_t)(run->asked.timeout_ns / NS_PER_MS);
         run->asked.terms.join = run->join;
-        if (terms_size > 0)
-            run_terms_write(&run->asked.terms, errand.request->data, errand.request->size);
+        run_terms_write(&run->asked.terms, errand.request->data, errand.request->size);
         asked = host->options.env.run(host->options.env.arg, &errand);
         lambda__env_leave(host);
     }
@@ -139,8 +137,8 @@ void lambda_host_ran(struct lambda_host *self, uint64_t ticket, enum sluice_stat
 {
     struct sluice_context context = {.host = self};
     struct wire_run_report report = {0};
-    if ((ticket & LAMBDA__TICKET_REPORTS) != 0 && (status == SLUICE_OK || status == SLUICE_BUSY) &&
-        !run_report_take(body, &size, &report) && status == SLUICE_OK) {
+    if ((status == SLUICE_OK || status == SLUICE_BUSY) && !run_report_take(body, &size, &report) &&
+        status == SLUICE_OK) {
         status = SLUICE_INTERNAL;
         size = 0;
     }

@@ -9,9 +9,8 @@ static struct buf *for_replica(const struct lambda__event *event, size_t spare)
 {
     const struct lambda_feed *feed = event->item.feed;
     const char *name = feed->slot->name;
-    size_t origin_size = atomic_load(&feed->delivery->level) >= RUN_LEVEL ? sizeof(event->origin) : 0;
     const struct wire_lambda_run head = {
-        .reserved = origin_size > 0 ? WIRE_LAMBDA_RUN_ORIGIN : 0,
+        .reserved = WIRE_LAMBDA_RUN_ORIGIN,
         .lambda = event->lambda->version,
         .epoch = feed->epoch,
         .revision = feed->triggers ? 0 : event->revision,
@@ -25,7 +24,7 @@ static struct buf *for_replica(const struct lambda__event *event, size_t spare)
         .content_type_size = feed->triggers ? (uint16_t)event->content_type_size : 0,
     };
     struct buf *request = buf_create((uint32_t)(sizeof(head) + head.name_size + head.key_size + head.content_type_size +
-                                                head.value_size + origin_size + spare));
+                                                head.value_size + sizeof(event->origin) + spare));
     if (request == NULL)
         return NULL;
     uint8_t *at = mempcpy(request->data, &head, sizeof(head));
@@ -34,7 +33,7 @@ static struct buf *for_replica(const struct lambda__event *event, size_t spare)
     at = mempcpy(at, lambda__event_content_type(event), head.content_type_size);
     if (head.value_size > 0)
         memcpy(at, event->value, head.value_size);
-    memcpy(at + head.value_size, &event->origin, origin_size);
+    memcpy(at + head.value_size, &event->origin, sizeof(event->origin));
     return request;
 }
 

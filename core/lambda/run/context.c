@@ -378,9 +378,6 @@ static bool labels_good(struct sluice_context *self, const struct lambda__effect
     struct stored_labels checked;
     const char *why =
         given->remove ? "a remove carries no labels" : stored_labels_read(type->labels, type->labels_size, &checked);
-    /* A sandboxed process has no host: its node checks the effect again. */
-    if (why == NULL && self->host != NULL && atomic_load(&self->host->delivery.level) < WIRE_LABELS_LEVEL)
-        why = STORED_TYPE_LEVEL_ERROR;
     if (why != NULL)
         snprintf(self->error, sizeof(self->error), "write %.200s: %s", given->key, why);
     return why == NULL;

@@ -110,7 +110,7 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
     if (labels[0] != '\0')
         (void)json_object_set_new(note, "labels", json_string(labels));
     const uint32_t level = atomic_load(&feed->delivery->level);
-    bool noted = lambda__record_origin(note, &event->origin, level) && lambda__timer_park(event, note, out) &&
+    bool noted = lambda__record_origin(note, &event->origin) && lambda__timer_park(event, note, out) &&
                  lambda__pins_park(event, note) && lambda__resources_park(event, note) &&
                  (level < PARKED_RETRY_LEVEL || parked_retry_set(note, retry_of(event, note, words),
                                                                  event->lambda->identity, event->lambda->version)) &&
@@ -126,33 +126,25 @@ bool lambda__park(const struct lambda__event *event, const char *error, struct l
 /* Apart, so that other events do not pay for its stack frame. */
 __attribute__((noinline)) static bool add_words(const struct lambda__event *event, struct lambda__outbox *outbox)
 {
-    const struct lambda_feed *feed = event->item.feed;
     char key[NOTE_KEY_BYTES];
     if (event->lost) { /* the windows and timeouts that it has opened are committed with its note */
         char error[LAMBDA__ERROR_BYTES];
         lambda__lost_error(event, error);
         return lambda__park(event, error, outbox);
     }
-    /* With a generation, a note is a commit like any other. */
-    bool claims = feed->generation == 0 && event->time <= feed->inherited && (outbox->first != NULL || event->replays);
-    if ((!claims && !event->replays) || feed->guest != NULL) /* the node that has asked for the run adds them */
+    if (!event->replays || event->item.feed->guest != NULL) /* the node that has asked for the run adds them */
         return true;
-    if (event->replays && !lambda__resumed_trim(event, outbox))
+    if (!lambda__resumed_trim(event, outbox))
         return false;
+    if (lambda__event_resumed(event))
+        return true;
     note_key(event, key);
-    if (event->replays && !lambda__event_resumed(event)) {
-        struct lambda__effect *settled = word(outbox, LAMBDA__SETTLED, key, "");
-        if (settled == NULL)
-            return false;
-        *(outbox->last != NULL ? &outbox->last->next : &outbox->first) = settled;
-        outbox->last = settled;
-    }
-    struct lambda__effect *claim = claims ? word(outbox, LAMBDA__CLAIM, key, "") : NULL;
-    if (claim != NULL) {
-        claim->next = outbox->first;
-        outbox->first = claim;
-    }
-    return !claims || claim != NULL;
+    struct lambda__effect *settled = word(outbox, LAMBDA__SETTLED, key, "");
+    if (settled == NULL)
+        return false;
+    *(outbox->last != NULL ? &outbox->last->next : &outbox->first) = settled;
+    outbox->last = settled;
+    return true;
 }
 
 bool lambda__outbox_finish(const struct lambda__event *event, struct lambda__outbox *outbox)

@@ -207,12 +207,6 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
         return SLUICE_LAMBDA_INVALID;
     if (!lambda__permit(context, PERMISSION_READ, query.key, strlen(query.key)))
         return SLUICE_LAMBDA_FORBIDDEN;
-    if (query.kind != SLUICE_QUERY_AT && (query.flags & SLUICE_QUERY_EVENT_TIME) != 0 &&
-        atomic_load(&context->host->delivery.level) < RUN_LEVEL) {
-        lambda__print(context->feed->slot,
-                      "nearest and ranges by event time need cluster level %u; finish upgrading the nodes", RUN_LEVEL);
-        return SLUICE_LAMBDA_UNAVAILABLE;
-    }
     if (env->query == NULL || !lambda__env_enter(context->host))
         return SLUICE_LAMBDA_UNAVAILABLE;
     struct filling filling = {.context = context, .query = &query, .position = position, .page = page};

@@ -40,7 +40,7 @@ struct sluice_context {
     struct lambda__kept *kept;
     struct lost_pool *lost_pools;      /* see lost_pools__.h; in the arena */
     struct lambda__large *large;       /* see large__.h; NULL in a sandboxed process */
-    struct lambda__evidence *evidence; /* see evidence__.h; NULL there too, and below EVIDENCE_LEVEL */
+    struct lambda__evidence *evidence; /* see evidence__.h; NULL there too */
     struct lambda__outbox outbox;
     /* The latest version of a name of state, or version 0; valid until the next read. */
     int (*load_state)(struct sluice_context *self, const char *name, struct sluice_lambda_object *out);

@@ -17,19 +17,10 @@
 
 #define SLOTS 4096u
 
-/* From WAITING_LEVEL on, keys break ties, because a restore changes the shards. */
-static bool ties_by_key(const struct sluice_context *context)
+/* Keys break ties, because a restore changes the shards. */
+static bool precedes(const struct fan_in__input *a, const struct fan_in__input *b)
 {
-    return atomic_load(&context->host->delivery.level) >= WAITING_LEVEL;
-}
-
-static bool precedes(const struct fan_in__input *a, const struct fan_in__input *b, bool by_key)
-{
-    if (a->time != b->time)
-        return a->time < b->time;
-    if (by_key)
-        return strcmp(a->key, b->key) < 0;
-    return a->shard != b->shard ? a->shard < b->shard : a->operation < b->operation;
+    return a->time != b->time ? a->time < b->time : strcmp(a->key, b->key) < 0;
 }
 
 /* --- Reading the inputs -------------------------------------------------------------------------------------------*/
@@ -101,13 +92,12 @@ int fan_in__scan_key(struct sluice_context *context, const struct run_origin *or
 struct earliest {
     struct fan_in__input *input;
     struct lambda__arena *arena;
-    bool by_key;
 };
 
 static bool take_earliest(void *arg, const struct fan_in__input *found)
 {
     const struct earliest *self = arg;
-    if (self->input->time != 0 && !precedes(found, self->input, self->by_key))
+    if (self->input->time != 0 && !precedes(found, self->input))
         return true;
     const char *key = lambda__arena_text(self->arena, found->key, strlen(found->key));
     if (key == NULL)
@@ -121,7 +111,6 @@ static bool take_earliest(void *arg, const struct fan_in__input *found)
 static int prefixes_read(struct sluice_context *context, const struct lambda__watch *prefixes,
                          const struct lambda__timer *timer, struct fan_in__inputs *self)
 {
-    const bool by_key = ties_by_key(context);
     self->count = timer->timed.inputs;
     self->each = lambda__arena_take(&context->arena, self->count * sizeof(*self->each));
     int result = self->each == NULL ? SLUICE_LAMBDA_MEMORY : 0;
@@ -129,8 +118,8 @@ static int prefixes_read(struct sluice_context *context, const struct lambda__wa
         struct fan_in__input *input = &self->each[i];
         *input = (struct fan_in__input){.key = prefixes[i].text};
         result = fan_in__scan(context, &timer->head.origin, prefixes[i].text, take_earliest,
-                              &(struct earliest){input, &context->arena, by_key});
-        if (input->time != 0 && (self->first == NULL || precedes(input, self->first, by_key)))
+                              &(struct earliest){input, &context->arena});
+        if (input->time != 0 && (self->first == NULL || precedes(input, self->first)))
             self->first = input;
     }
     return result;
@@ -170,13 +159,13 @@ bool fan_in__has_event(const struct fan_in__inputs *self, const struct sluice_la
 }
 
 /* The input that came last; NULL while one is missing. */
-static const struct fan_in__input *completed_by(const struct fan_in__inputs *self, bool by_key)
+static const struct fan_in__input *completed_by(const struct fan_in__inputs *self)
 {
     const struct fan_in__input *last = self->first;
     for (uint32_t i = 0; i < self->count; i++) {
         if (self->each[i].time == 0)
             return NULL;
-        last = precedes(last, &self->each[i], by_key) ? &self->each[i] : last;
+        last = precedes(last, &self->each[i]) ? &self->each[i] : last;
     }
     return last;
 }
@@ -227,7 +216,7 @@ static int timeout_came(struct sluice_context *context, const struct fan_in__inp
     if (inputs->first == NULL || inputs->first->time != timeout->head.since)
         return SLUICE_LAMBDA_GONE;
     const int result = fan_in__due(context, timeout->head.since, timeout->timed.span, &due);
-    const struct fan_in__input *last = completed_by(inputs, ties_by_key(context));
+    const struct fan_in__input *last = completed_by(inputs);
     if (result != 0 || (last != NULL && last->time <= due))
         return result;
     const struct downtime_extension extension = extended(context, timeout->head.since, timeout->timed.span, due);
@@ -262,7 +251,7 @@ static int input_came(struct sluice_context *context, const struct fan_in__input
         lambda__count(context->feed->slot, "extra_inputs", 1);
         return 0;
     }
-    const struct fan_in__input *last = completed_by(inputs, ties_by_key(context));
+    const struct fan_in__input *last = completed_by(inputs);
     if (last == NULL)
         return fan_in__is_event(inputs->first, &view->object) ? lambda__timer_arm(context, timer) : 0;
     if (!fan_in__is_event(last, &view->object))

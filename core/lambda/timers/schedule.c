@@ -640,7 +640,7 @@ static void event_of(const struct lambda_feed *feed, const struct lambda__timer 
         out->origin.object_time = timer->head.since + timer->timed.span - 1;
     else
         out->origin.time = out->origin.object_time = timer->head.due;
-    if (timer->timed.kind == LAMBDA__WINDOW && atomic_load(&feed->host->delivery.level) >= WINDOW_ORIGIN_LEVEL)
+    if (timer->timed.kind == LAMBDA__WINDOW)
         out->origin.id |= WINDOW_ORIGIN_MARK;
     out->origin.cycle_hops |= run_origin_marks(&timer->head.origin);
 }

@@ -87,7 +87,7 @@ int upstream__trace(struct sluice_context *context, char out[LAMBDA__UPSTREAM_BY
     struct lambda_writer last = {.version = context->event->object.version}, writer;
     enum sluice_status status = SLUICE_OK;
     out[0] = '\0';
-    if (env->writer == NULL || atomic_load(&context->host->delivery.level) < WINDOW_ORIGIN_LEVEL)
+    if (env->writer == NULL)
         return 0;
     if (!lambda__env_enter(context->host))
         return SLUICE_LAMBDA_UNAVAILABLE;

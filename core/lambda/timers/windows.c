@@ -169,7 +169,7 @@ static uint64_t backfill_known(const struct sluice_context *context, const struc
     if ((run_origin_marks(origin) & RUN_ORIGIN_RECOMPUTES) != 0)
         return MAX(clock_realtime_ns(), time);
     const bool is_old = lambda->from_ns != 0 && time >= lambda->from_ns && time <= lambda->registered_ns;
-    return is_old && atomic_load(&context->host->delivery.level) >= RUN_MARKS_LEVEL ? lambda->registered_ns : 0;
+    return is_old ? lambda->registered_ns : 0;
 }
 
 enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index, const struct run_origin *origin)
@@ -184,8 +184,7 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
         !lambda__timer_init(&timer, watch->text, event->key))
         return LAMBDA__CALL;
     const uint64_t known = backfill_known(context, origin);
-    const uint32_t marks =
-        atomic_load(&context->host->delivery.level) >= RUN_MARKS_LEVEL ? run_origin_marks(origin) : 0;
+    const uint32_t marks = run_origin_marks(origin);
     const bool recomputes = (marks & RUN_ORIGIN_RECOMPUTES) != 0;
     int result = event->version == 0 ? SLUICE_LAMBDA_INVALID
                  : known != 0        ? old_windows(context, &timer.timed, known, &first, &last, &any)
@@ -223,8 +222,7 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
 static bool is_emptied(struct sluice_context *context, const struct lambda__timer *timer)
 {
     struct search any;
-    return atomic_load(&context->host->delivery.level) >= RUN_MARKS_LEVEL &&
-           extreme(context, context->call.at, timer->head.since, timer->head.since + timer->timed.span - 1, false,
+    return extreme(context, context->call.at, timer->head.since, timer->head.since + timer->timed.span - 1, false,
                    &any) == 0 &&
            any.found == 0;
 }

@@ -111,8 +111,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->large = NULL;
     context->batch = NULL;
     context->event_count = 0;
-    context->member = context->callback_member =
-        event->lambda->options.batch > 1 && atomic_load(&host->delivery.level) >= BATCH_SPLIT_LEVEL ? BATCH_WHOLE : 0;
+    context->member = context->callback_member = event->lambda->options.batch > 1 ? BATCH_WHOLE : 0;
     context->reads_only = event->lambda->placement == LAMBDA_ALL;
     context->permissions = event->lambda->permissions;
     context->deny_write = NULL;
@@ -206,7 +205,7 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     if (lambda->isolated && !event->lost && (process = process_take(host, run, context)) == NULL)
         return atomic_load(&run->feed->stopped) ? OUTCOME_DISCARD : OUTCOME_NOWHERE;
     struct lambda__evidence evidence;
-    context->evidence = atomic_load(&host->delivery.level) >= EVIDENCE_LEVEL ? &evidence : NULL;
+    context->evidence = &evidence;
     lambda__evidence_reset(context);
     bool good = call(host, run, process, context) && !context->repeats;
     if (context->resource_count > 0 || process != NULL)

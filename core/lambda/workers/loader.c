@@ -413,7 +413,7 @@ static void postpone(struct lambda_host *self, struct lambda *lambda, const char
 static void record_takeover(struct lambda_host *self, const struct lambda *lambda, const char *serving)
 {
     const struct lambda_env *env = &self->options.env;
-    if (env->takeover == NULL || atomic_load(&self->delivery.level) < TAKEOVER_LEVEL || !lambda__env_enter(self))
+    if (env->takeover == NULL || !lambda__env_enter(self))
         return;
     env->takeover(env->arg, lambda_name(lambda), lambda->version, serving);
     lambda__env_leave(self);

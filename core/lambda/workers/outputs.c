@@ -45,7 +45,7 @@ uint64_t lambda__outputs_record(struct lambda__slot *slot, const struct survey *
     struct lambda__outputs *self = &slot->outputs;
     const uint64_t now_ns = clock_monotonic_ns(), identity = slot->identity, epoch = host->map_epoch;
     const bool are_listed = !self->has_unlisted, was_awaited = self->is_awaited;
-    if ((are_listed && !was_awaited && self->findings.new_at == 0) || atomic_load(&host->delivery.level) < STAGES_LEVEL)
+    if (are_listed && !was_awaited && self->findings.new_at == 0)
         return UINT64_MAX;
     if (now_ns < self->pause_ns)
         return self->pause_ns;

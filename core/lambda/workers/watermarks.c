@@ -304,7 +304,7 @@ static bool joins_follow(struct lambda__slot *slot, const struct map *map, bool 
 
 void lambda__watermarks_follow(struct lambda_host *host, const struct map *map)
 {
-    struct lambda__watermarks *self = map->level >= STAGES_LEVEL ? host->watermarks : NULL;
+    struct lambda__watermarks *self = host->watermarks;
     const struct timings timings = timings_of(map, "/\n");
     bool waits = timings.has_sources || timings.has_lateness; /* an import's results can be late */
     host->map_epoch = map->epoch;

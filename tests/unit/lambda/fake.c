@@ -243,11 +243,9 @@ static enum sluice_status say(struct fake *self, const struct lambda_write *writ
     const struct fake_word *before = newest(self, write->key, write->key_size);
     struct fake_word word = {.client = write->client,
                              .sequence = write->sequence,
-                             .status = write->probe                                          ? SLUICE_CONDITION_FAILED
-                                       : write->remove && (before == NULL || before->remove) ? SLUICE_NOT_FOUND
-                                                                                             : SLUICE_OK,
-                             .remove = write->remove,
-                             .probe = write->probe};
+                             .status =
+                                 write->remove && (before == NULL || before->remove) ? SLUICE_NOT_FOUND : SLUICE_OK,
+                             .remove = write->remove};
     cr_assert_lt(write->key_size, sizeof(word.key));
     cr_assert_lt(write->value_size, sizeof(word.value));
     memcpy(word.key, write->key, write->key_size);

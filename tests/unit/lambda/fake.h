@@ -29,7 +29,7 @@ struct fake_word {
     uint64_t client, sequence;
     enum sluice_status status; /* what it got, and gets again */
     char key[96], value[400];
-    bool remove, probe;
+    bool remove;
 };
 
 struct fake_object {

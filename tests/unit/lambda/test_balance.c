@@ -224,7 +224,7 @@ static void join(uint16_t id, uint32_t slots)
     node->slots = node->lanes.limit = slots;
     node->slowdown = 1;
     node->balance.node = id;
-    node->balance.prefers_local = node->balance.has_reports = true;
+    node->balance.prefers_local = true;
     node->balance.default_slots = 2;
     site.workers |= slots > 0 ? UINT64_C(1) << id : 0;
 }

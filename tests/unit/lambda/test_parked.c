@@ -251,48 +251,6 @@ Test(parked, a_lambda_hears_of_nothing_else_below_sluice)
     bench_close(&bench);
 }
 
-/* The leader has parked the event and died before its cursor moved; meanwhile the lambda was mended. */
-Test(parked, what_a_former_leader_has_parked_is_not_handled_by_the_next_one_too)
-{
-    struct bench bench = {0};
-    bench_open(&bench);
-    park(&bench);
-    feed_die(&bench);
-    atomic_store(&bench.fixed, true);
-    feed_start(&bench, 1, 20);
-    cr_assert(fake_offer(bench.feed, "in/a", 1, 0, "milk"));
-    cr_assert(fake_offer(bench.feed, "in/b", 2, 0, "hay"));
-    cr_assert(fake_offer(bench.feed, "in/c", 3, 0, "straw"));
-    lambda_feed_passed(bench.feed, 3);
-    EVENTUALLY(fake_write_count(bench.fake) == 4 && fake_cursor(bench.fake, 1) == 3, "%zu",
-               fake_write_count(bench.fake));
-    for (unsigned i = 0; i < 4; i++)
-        cr_assert_neq(fake_write_at(bench.fake, i).sequence >> 20, 1u, "the parked event has no effect");
-    cr_assert_not(fake_note(bench.fake, NOTE).remove, "it is still on the list");
-    /* The claim for in/b, the only other one that the former leader may have had, is such that a late note is none. */
-    cr_assert_eq(bench.fake->word_count, 2u);
-    cr_assert(bench.fake->words[1].probe);
-    bench_close(&bench);
-}
-
-/* The leader had begun to send effects and died; the next one has another version, which fails. */
-Test(parked, what_a_former_leader_has_claimed_can_still_be_parked)
-{
-    struct bench bench = {.fixed = true};
-    bench_open(&bench);
-    feed_die(&bench);
-    feed_start(&bench, 1, 20);
-    cr_assert(fake_offer(bench.feed, "in/a", 1, 0, "milk"));
-    EVENTUALLY(fake_write_count(bench.fake) == 2, "handled");
-    feed_die(&bench);
-    atomic_store(&bench.fixed, false);
-    feed_start(&bench, 1, 20);
-    cr_assert(fake_offer(bench.feed, "in/a", 1, 0, "milk"));
-    EVENTUALLY(strstr(fake_note(bench.fake, NOTE).value, "broken") != NULL, "it is on the list");
-    done(&bench, 1);
-    bench_close(&bench);
-}
-
 /* Whatever gets lost or is answered late, a replay counts once. */
 Test(parked, a_replay_that_is_begun_again_by_the_next_leader_counts_once)
 {

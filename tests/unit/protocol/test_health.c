@@ -32,9 +32,6 @@ static const struct {
     {"'queued': 1", NODE("'running': 1, 'runnable': 1, 'backlog_ns': 4e9"), "ok"},
     {"'backfill': {'finished': false}", NODE(FULL ", 'backlog_ns': 9e13"), "limited workers"},
     {"'backfill': {'finished': false, 'to': 'noon'}", NODE(FULL ", 'backlog_ns': 9e13"), "lagging workers"},
-    /* Nodes of earlier releases. */
-    {"'queued': 1", "{'queued': 1, 'runs': 9, 'failures': 8}", "failing"},
-    {"'queued': 1", "{'queued': 1, 'lag_ns': 61e9}", "lagging"},
 };
 
 Test(health, reports_lead_to_a_status_and_a_limit)
