@@ -35,7 +35,7 @@ bool run_terms_take(const void *request, size_t *size, struct wire_run_terms *ou
     *out = (struct wire_run_terms){0};
     if (*size < sizeof(struct wire_lambda_run) ||
         (bytes[offsetof(struct wire_lambda_run, reserved)] & WIRE_LAMBDA_RUN_TERMS) == 0)
-        return true;
+        return false;
     return take_last(bytes, size, (uint8_t *)out + sizeof(out->join), PLAIN_BYTES) &&
            ((out->flags & RUN_TERMS_JOIN) == 0 || take_last(bytes, size, &out->join, sizeof(out->join))) &&
            out->caller > 0 && out->caller < 64;

@@ -64,7 +64,7 @@ _Static_assert(sizeof(struct wire_run_report) == 32, "frozen layout");
 size_t run_terms_size(const struct wire_run_join *join);
 /* Fills the last bytes of a request, and sets its flag. */
 void run_terms_write(const struct wire_run_terms *terms, uint8_t *request, size_t size);
-/* Takes the terms off the end of a request. Without any, `out` is all zero. False: they are malformed. */
+/* Takes the terms off the end of a request. False: they are missing or malformed. */
 bool run_terms_take(const void *request, size_t *size, struct wire_run_terms *out);
 /* Takes the report off the end of a response. False: there is none, and `out` is all zero. */
 bool run_report_take(const void *response, size_t *size, struct wire_run_report *out);

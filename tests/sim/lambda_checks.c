@@ -92,29 +92,6 @@ static int by_revision(const void *a, const void *b)
     return left->operation < right->operation ? -1 : left->operation > right->operation;
 }
 
-/* Only ledgers refuse a former leader's effect of an event that retention dropped before its successor saw it. */
-static bool may_be_late(uint32_t stream, const struct outputs *events, const struct event *output)
-{
-    if (events->count > 0 && bsearch(output, events->items, events->count, sizeof(*output), by_revision) != NULL)
-        return false;
-    for (uint32_t id = 1; id <= sim.node_count; id++)
-        if (sim.nodes[id].lambda != NULL && output->revision <= sim.nodes[id].lambda->without_ledger[stream])
-            return true;
-    return false;
-}
-
-/* Moves such effects to their place, where a repeated one is still found. */
-static void place_late(uint32_t stream, const struct outputs *events, struct outputs *outputs)
-{
-    for (size_t i = 1; i < outputs->count; i++) {
-        const struct event late = outputs->items[i];
-        size_t at = i;
-        for (; at > 0 && by_revision(&outputs->items[at - 1], &late) > 0 && may_be_late(stream, events, &late); at--)
-            outputs->items[at] = outputs->items[at - 1];
-        outputs->items[at] = late;
-    }
-}
-
 /* Versions are missing on both sides. What is left of the effects must rise, and pass no event that is still there
  * (`gaps`: but those whose turn may still come). */
 static bool check_kept(uint32_t stream, const struct outputs *events, const struct outputs *outputs, bool gaps)
@@ -201,8 +178,6 @@ static bool check_stream(uint32_t stream, bool complete)
         check_order(stream, &outputs);
     if (disorder && outputs.count > 0)
         qsort(outputs.items, outputs.count, sizeof(*outputs.items), by_revision);
-    if (sim.retains)
-        place_late(stream, &events, &outputs);
     bool gaps = (disorder && !complete) || skips;
     bool all = sim.retains ? check_kept(stream, &events, &outputs, gaps) : check_each(stream, &events, &outputs, gaps);
     if (skips)

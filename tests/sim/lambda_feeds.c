@@ -97,9 +97,7 @@ static void feed_start(struct sim_node *node, struct sim_feed *feed)
     feed->sink = lambda__feed_start(self->slot.current, backfill, false, group, 1, from, feed->stream);
     ASSERT(feed->sink != NULL);
     lambda_feed_inherits(feed->sink, host_time(node->host));
-    /* Without either, it is a feed of a cluster below RUN_LEVEL. */
-    if (!sim_delivery.deterministic || self->engine.map_stamp != 0)
-        lambda_feed_generation(feed->sink, time);
+    lambda_feed_generation(feed->sink, time);
     if (sim_delivery.checkpoints)
         lambda_feed_allow_deferring(feed->sink, host_checkpoint(node->host, group, feed->sink->client));
     sim_versions_serve(self, feed->sink);

@@ -44,10 +44,9 @@ void sim_lambda_draw(void)
     self->fails = !self->deterministic && one_in(3);
     self->upgrades = one_in(3);
     self->checkpoints = one_in(2);
-    self->chains = !one_in(5);
     self->one_shard = one_in(2);
     self->misled = one_in(4);
-    self->refuses = sim.seed % 3 != 0 && self->chains && !sim.retains && !self->deterministic && self->batch == 0;
+    self->refuses = sim.seed % 3 != 0 && !sim.retains && !self->deterministic && self->batch == 0;
     self->reorders = self->upgrades && self->order != LAMBDA__BY_SHARD && !self->latest && one_in(2);
     self->canaries = self->upgrades && !self->reorders && one_in(2);
     self->internal = !self->checkpoints && one_in(2); /* they would overtake the deferred events of their key */
@@ -56,10 +55,10 @@ void sim_lambda_draw(void)
         self->backfill.started_ns += one_in(2);
     }
     sim_say("lambda: order %d, latest %d, batch %u, state %d, deterministic %d, placed %d, fails %d, upgrades %d, "
-            "checkpoints %d, chains %d, lateness %u, reorders %d, canaries %d, internal %d, backfill %d",
+            "checkpoints %d, lateness %u, reorders %d, canaries %d, internal %d, backfill %d",
             self->order, self->latest, self->batch, self->state, self->deterministic, self->placed, self->fails,
-            self->upgrades, self->checkpoints, self->chains, self->lateness_ms, self->reorders, self->canaries,
-            self->internal, self->backfill.started_ns != 0);
+            self->upgrades, self->checkpoints, self->lateness_ms, self->reorders, self->canaries, self->internal,
+            self->backfill.started_ns != 0);
 }
 
 uint64_t sim_run_feed(uint32_t group)
@@ -103,10 +102,6 @@ static void send_requests(struct sim_node *node, struct run_request *request)
         if (event != NULL && event->outbox.round > event->item.feed->slot->outputs.recorded)
             sim_fail("a result of event %llu is sent before its round is recorded",
                      (unsigned long long)event->revision);
-        if (event != NULL && event->outbox.map_stamp == 0) {
-            uint64_t *revision = &self->without_ledger[event->item.feed->shard];
-            *revision = MAX(*revision, MAX(event->revision, run_event_revision(event->batch_end)));
-        }
         sim.user = &self->user;
         if (self->user.client == NULL)
             responded(request, &(struct sluice_answer){.status = SLUICE_CLOSED});
@@ -161,7 +156,7 @@ void sim_lambda_step(struct sim_node *node, struct delivery_input input)
     input.now_ns = MAX(input.now_ns, now_ns());
     input.wall_ns = node->up ? host_time(node->host) : 1;
     if (node->up)
-        self->engine.level = sim_delivery.chains ? node->host->level : RUN_CHAIN_LEVEL - 1;
+        self->engine.level = node->host->level;
     sim_delivery.may_refuse |= sim_delivery.refuses && self->engine.level >= PARKED_RETRY_LEVEL;
     if (sim_delivery.may_refuse) /* a node starts its feeds only when it has the map */
         self->engine.level = MAX(self->engine.level, PARKED_RETRY_LEVEL);
@@ -329,9 +324,7 @@ void sim_lambda_start(struct sim_node *node)
         node->lambda = calloc(1, sizeof(*node->lambda));
     struct sim_lambda *self = node->lambda;
     ASSERT(self != NULL);
-    self->starts++;
     self->poke_ns = 0;
-    /* Processes with and without ledgers follow each other, as around an upgrade. */
     self->engine = (struct delivery){.options = {.deadline_ns = sim_delivery.fails ? 400 * NS_PER_MS : 600 * NS_PER_S,
                                                  .away_ns = 300 * NS_PER_MS,
                                                  .retry_first_ns = 5 * NS_PER_MS,
@@ -344,7 +337,7 @@ void sim_lambda_start(struct sim_node *node)
                                                  .node = (uint16_t)node->id,
                                                  .watermarks = sim_delivery.records},
                                      .read_prefixes = sim_delivery.records ? json_pack("[s]", "") : NULL,
-                                     .map_stamp = sim_delivery.checkpoints || (self->starts + node->id) % 4 != 0,
+                                     .map_stamp = 1,
                                      .slots = &self->slot};
     self->slot = (struct lambda__slot){.delivery = &self->engine, .name = RUN_LAMBDA, .has_peers = sim_delivery.placed};
     self->slot.current = sim_version_create(self);

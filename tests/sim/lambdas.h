@@ -44,7 +44,6 @@ struct sim_delivery {
     bool canaries;                  /* or it is a canary, which is later promoted or dropped */
     bool internal;                  /* the engine gets some events as timers, and some as replays */
     bool checkpoints;               /* feeds defer events, and report their progress beyond the cursor */
-    bool chains;                    /* the cluster has RUN_CHAIN_LEVEL */
     bool one_shard;                 /* all effects of an event go to the shard of its output */
     struct map_background backfill; /* `started_ns` 0: there is none. If it is split, it holds live results back */
     bool tracked;                   /* its join also waits for inputs, which advance now and then */
@@ -98,10 +97,8 @@ struct sim_lambda {
     struct lambda__slot slot;
     struct sim_worker *workers;
     struct sim_feed feeds[RUN_STREAMS];
-    uint64_t starts;                             /* of its process */
-    bool owes_round;                             /* the engine has asked for one */
-    uint64_t poke_ns;                            /* when its next turn is due; 0: none is */
-    uint64_t without_ledger[SIM_GROUPS_MAX + 1]; /* the highest revision whose effects it has sent without one */
+    bool owes_round;  /* the engine has asked for one */
+    uint64_t poke_ns; /* when its next turn is due; 0: none is */
 };
 
 /* lambdas.c */

@@ -163,15 +163,13 @@ uint32_t lambda__backfill_terms(const struct lambda__event *event)
     return RUN_TERMS_SOURCE | place << RUN_TERMS_PLACE_SHIFT;
 }
 
-/* The background backfill whose cursor has the event, or NULL. A leader of an earlier release does not tell. */
-static const struct map_background *own_backfill(const struct lambda__event *event, uint64_t origin_ns)
+/* The background backfill whose cursor has the event, or NULL. */
+static const struct map_background *own_backfill(const struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
     const struct map_background *each = &event->lambda->background;
     if (feed->guest == NULL)
         return map_background_find(each, feed->background);
-    if ((feed->guest->terms.flags & RUN_TERMS_SOURCE) == 0)
-        return map_background_at(each, origin_ns, event->time);
     for (uint32_t place = place_of(each); place > feed->guest->terms.flags >> RUN_TERMS_PLACE_SHIFT; place--)
         each = each->next;
     return each;
@@ -184,8 +182,8 @@ json_t *lambda__backfill_pins(const struct lambda__event *event)
     const struct lambda *lambda = event->lambda;
     const struct run_origin *origin = &event->origin;
     const uint64_t time = run_origin_is_window(origin) ? origin->object_time : origin->time;
-    return map_background_pins(&lambda->background, own_backfill(event, time), lambda->pins, lambda->pins_until_ns,
-                               time, event->time);
+    return map_background_pins(&lambda->background, own_backfill(event), lambda->pins, lambda->pins_until_ns, time,
+                               event->time);
 }
 
 uint64_t lambda__mix(uint64_t hash)

@@ -9,20 +9,7 @@
 #include "core/lambda/dispatch/route__.h"
 #include "core/lambda/slots/slots__.h"
 
-#define WAIT_DEADLINES 2u   /* of a run: who asked has given it up when it would begin later */
-#define BACKLOG        4u   /* events that wait, for each worker: with so many this node has enough to do */
-#define ERRANDS_MAX    256u /* of a lambda with a selector, whose events may have no other node to go to */
-
-/* For a request without terms. */
-static bool is_busy(const struct delivery *delivery, const struct lambda *lambda)
-{
-    unsigned errands = 0;
-    if (!lambda->selects)
-        return lambda->ready >= BACKLOG * delivery->options.workers;
-    for (const struct lambda__guest *guest = delivery->guests; guest != NULL; guest = guest->next)
-        errands += guest->feed.slot == lambda->slot;
-    return errands >= ERRANDS_MAX;
-}
+#define WAIT_DEADLINES 2u /* of a run: who asked has given it up when it would begin later */
 
 /* False: the leader has a better node. */
 static bool accept_terms(struct lambda__guest *self)
@@ -50,12 +37,12 @@ void lambda__guest_enter(struct lambda__guest *self)
     self->late_ns =
         delivery->now_ns + (self->carried ? LAMBDA__ERRAND_WAIT_NS : WAIT_DEADLINES * lambda__deadline_ns(lambda));
     self->until_ns = self->late_ns;
-    if (delivery->closing || (self->terms.caller == 0 ? is_busy(delivery, lambda) : !accept_terms(self))) {
+    if (delivery->closing || !accept_terms(self)) {
         event->next = delivery->actions->finished;
         delivery->actions->finished = event;
         return;
     }
-    event->route.moved = self->terms.caller == 0 || (self->terms.flags & RUN_TERMS_ARRIVES) != 0;
+    event->route.moved = (self->terms.flags & RUN_TERMS_ARRIVES) != 0;
     DL_APPEND(delivery->guests, self);
     self->feed.order = self->feed.next_order = LAMBDA__FREE;
     atomic_store(&self->feed.queued_events, 1);

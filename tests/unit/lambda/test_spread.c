@@ -80,8 +80,6 @@ static struct map *make_map(void)
     map->nodes = nodes;
     map->node_count = sizeof(nodes) / sizeof(nodes[0]);
     map->lambdas[0].placement = (char *)(uintptr_t)(test.automatic ? "auto" : "spread");
-    if (test.automatic)
-        map->level = RUN_LOAD_LEVEL;
     snprintf(map->lambdas[0].options.selector, SELECTOR_BYTES, "%s", test.selects ? "gpu" : "");
     return map;
 }
