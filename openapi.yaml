@@ -4111,7 +4111,6 @@ components:
         wait_for: {description: "Key prefixes to join by event time, 1,024 bytes in all. A run starts once its event time is final there, and its reads by event time see those versions. 422 if a prefix's pool has no lateness.", type: [array, string], items: {type: string}}
         profile: {description: "Selects the default limits. `model` gives a sandbox 120 s to load, 60 s for a run and 4,096 MiB, within the node's caps. It is the default for a bundle with Python packages or an environment.", enum: [standard, model]}
         sample: {description: "With the order `latest`: a backfill too skips to each key's newest version. By default it handles every old event.", type: boolean}
-        conventions: {description: "How a Python lambda stores NumPy values and reads whole event times. With `level-5`, which lambdas from that cluster level have, they are raw bytes and nanoseconds. An upload of the file that is in service keeps its conventions. Needs cluster level 7.", enum: [level-6, level-5]}
         late_calls: {description: "With `drop`, gateways refuse a call with 429 as soon as its predicted wait is too long for its timeout, and the lambda skips the trigger events of callers who have gone.", enum: [run, drop]}
         wait_ahead_ms: {description: "With `wait_for`: a run also waits until this long after its event time is final.", type: integer, minimum: 0, maximum: 86400000}
         deletes: {description: "Deletes and expiries are events too, whatever `label` says, and count as inputs of a fan-in. An upload of the file that is in service keeps this option unless it names it.", type: boolean}
@@ -4156,6 +4155,7 @@ components:
         to: {description: "With `from`: the last commit timestamp of the backfill, or `now`. The backfill then runs on spare workers while new events continue, so an old event can run after a newer one of its key.", type: [string, number]}
         pins: {$ref: "#/components/schemas/Pins"}
         renamed_from: {description: "If a lambda has this name, the upload replaces it, and keeps its cursors, state, timers and parked events.", type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
+        conventions: {description: "For restores: `level-5` marks a lambda from before 0.6.0.", enum: [level-6, level-5]}
         first_name: {description: "For restores, with `identity`: the first name of a renamed lambda.", type: string, pattern: "^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,47}$"}
         identity: {description: "For restores: the identity under which the lambda's state is filed. By default the name keeps the one it has, or gets a new one.", type: string, pattern: "^[0-9]{1,20}$"}
         in_order: {description: "With `from` and without `to`: a shard's new events wait for its old ones, which is the default. If false, a running lambda's new events wait only if their results depend on the order.", type: boolean}
@@ -4456,7 +4456,6 @@ components:
         pins: {$ref: "#/components/schemas/PinnedVersions", description: Only in the response to an upload.}
         outdated: {$ref: "#/components/schemas/Outdated", description: "In the response to a request with `replace`, and in the status of a join or window that may have run without an earlier stage's result."}
         outputs: {description: "Each key that it has written begins with one of these.", type: array, items: {type: string}}
-        reset: {description: "Only in the response to an upload: the former `conventions`, if another file has changed them without naming them.", type: object, additionalProperties: true}
         object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}
         state: {description: "`behind`: the lambda is too slow, so retention no longer waits for it and it skips removed versions. `error` says what to do. `waiting`: no node that its selector matches is running.", enum: [active, loading, failed, waiting, disabled, behind]}
@@ -4517,6 +4516,7 @@ components:
             pins: {$ref: "#/components/schemas/PinnedVersions"}
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [auto, leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}
+        conventions: {description: "Only if it is from before 0.6.0. Python then fails the calls whose meaning has changed, until the lambda is uploaded again.", enum: [level-5]}
         first_name: {description: "Only if it was renamed: the name under which its state and parked events are filed. No other lambda can have it.", type: string}
         identity: {description: "Distinguishes the lambda from removed ones of the same name. Upgrades, rollbacks and restores keep it.", type: string}
         nodes:

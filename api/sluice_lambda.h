@@ -430,7 +430,8 @@ struct sluice_host {
      * and copies them only if they have changed since this call or their first put. The context of a loader is NULL.
      * NULL if the store cannot do that for this value: copy it then. */
     void *(*copy_on_write)(struct sluice_context *context, void *pin, void **bytes);
-    /* For adapters: the cluster level whose conventions for values and times the lambda keeps, 5 or 6. */
+    /* For adapters: 5 if the lambda was uploaded before 0.6.0, so that its values and times may be ambiguous. Else 6.
+     */
     uint64_t conventions;
     /* Like `every`, once a day at a time such as "06:00" or "23:59:30". The zone is a name of tzdata, such as
      * "Europe/Berlin", or an offset such as "+01:00". If its clocks skip the time, the callback runs when they jump. If

@@ -7,6 +7,7 @@
 #include "cli/lambda/bundle.h"
 #include "cli/lambda/upload.h"
 #include "core/base/clock.h"
+#include "protocol/lambda/conventions.h"
 #include "protocol/map/rename.h"
 
 #define LOADING_POLL_US 250000
@@ -58,10 +59,13 @@ static int read_lambda(struct site *site, struct site_entry *entry)
     code |= site_expect_texts(entry->fields, "file, environment, sign, " RENAMED_FROM);
     code |= site_convert_units(entry->fields);
     const char *why = map_lambda_name_error(entry->name);
-    if (why != NULL || !lambda_options_read(&(struct lambda_options){0}, entry->fields, error, sizeof(error))) {
+    struct lambda_options options = {0};
+    if (why != NULL || !lambda_options_read(&options, entry->fields, error, sizeof(error))) {
         cli_complain(&site->common, "%s", why != NULL ? why : error);
         code = CLI_ERROR;
     }
+    if (options.conventions == LAMBDA_CONVENTIONS_LEVEL_5)
+        code = site_error(entry->fields, LAMBDA_CONVENTIONS, "%s", LAMBDA_CONVENTIONS_REFUSED);
     if (json_object_get(entry->fields, "enabled") == NULL && site_runs_in_graph(site, entry->name)) {
         if (json_object_get(entry->fields, "config") != NULL)
             code = site_error(entry->fields, "config",

@@ -20,7 +20,6 @@ struct backup_lambdas {
     int spool_error;    /* the errno of the first failure to write it */
     json_t *needs;      /* by the SHA-256 of a bundle: the names of its wheels, by the keys of their chunks */
     uint64_t newest_ns; /* the time of the latest upload */
-    char mark;          /* the first character of its MARK blocks, which the caller sets */
     bool keep;          /* keep the contents of files and notes */
 };
 

@@ -23,8 +23,7 @@ enum {
     OPTION_NO_HOLDS,
     OPTION_NO_TOKENS,
     OPTION_NO_MIRRORS,
-    OPTION_NO_INPUTS,
-    OPTION_CONVENTIONS
+    OPTION_NO_INPUTS
 };
 
 struct restore {
@@ -32,7 +31,6 @@ struct restore {
     char at_text[CLI_TIME_BYTES];
     uint64_t at; /* 0: everything */
     bool no_lambdas, only_lambdas, no_selectors;
-    const char *conventions;
     char **paths;
     size_t path_count;
 
@@ -63,8 +61,6 @@ static const struct argp_option restore_options[] = {
     {"no-tokens", OPTION_NO_TOKENS, NULL, 0, "Leave out the stored tokens", 0},
     {"no-mirrors", OPTION_NO_MIRRORS, NULL, 0, "Leave out the mirrors", 0},
     {"no-inputs", OPTION_NO_INPUTS, NULL, 0, "Leave out inputs and expectations, so that no silence is reported", 0},
-    {"conventions", OPTION_CONVENTIONS, "level-6|level-5", 0,
-     "The conventions of Python lambdas, for a backup from before 0.7.0 (default: inferred from the backup)", 0},
     {0},
 };
 
@@ -95,11 +91,6 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_NO_INPUTS:
         self->site.no_inputs = true;
-        return 0;
-    case OPTION_CONVENTIONS:
-        if (strcmp(arg, "level-5") != 0 && strcmp(arg, "level-6") != 0)
-            argp_error(state, "--conventions must be level-6 or level-5, not \"%s\"", arg);
-        self->conventions = arg;
         return 0;
     case ARGP_KEY_ARGS:
         self->paths = state->argv + state->next;
@@ -367,8 +358,6 @@ static int take_blocks(struct restore *self)
             code = take_begin(self, file->begin);
         else if (backup_chain_note(&self->chain) != NULL && (!self->only_lambdas || self->finishing))
             code = take_note(self, file->note);
-        else if (file->block.kind == BACKUP_MARK && file->body.size > 0)
-            self->lambdas.mark = (char)file->body.data[0];
         else if (file->block.kind == BACKUP_LAMBDAS && !self->no_lambdas)
             backup_lambdas_take(&self->lambdas, file->body.data, file->body.size, self->at);
         else if (file->block.kind == BACKUP_END && !self->only_lambdas)
@@ -417,7 +406,7 @@ static int install_lambdas(struct restore *self)
     if (self->at != 0 && self->at != backup_time(chosen->begin, "at_ns") && json_object_size(chosen->state) > 0)
         cli_complain(&self->common, "the state of lambdas is that of the backup of %s, not that of the restored time",
                      backup_text(chosen->begin, "at"));
-    int code = restore_conventions(&self->common, chosen, self->conventions);
+    int code = restore_defaults(&self->common, chosen);
     if (code == CLI_OK)
         code = restore_timers_suspend(&self->site, chosen, self->only_lambdas, &state);
     if (code == CLI_OK)

@@ -9,9 +9,8 @@
 /* A copy of a BEGIN document, with or without the selectors of its pools, lambdas and graphs. */
 json_t *restore_begin_dup(const json_t *begin, bool selectors);
 
-/* Sets the member "conventions" of each of the backup's lambdas to what its upload has to name. `given`, unless it is
- * NULL, applies if the backup names none. */
-int restore_conventions(const struct cli_common *common, const struct backup_lambdas *backup, const char *given);
+/* Gives the backup's lambdas the settings that an earlier release had implied instead of naming them. */
+int restore_defaults(const struct cli_common *common, const struct backup_lambdas *backup);
 /* After the versions: lists the joined prefixes in which a key has no reading for the present. */
 void restore_joins_check(struct restore_site *site, const struct backup_lambdas *backup);
 

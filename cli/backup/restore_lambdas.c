@@ -131,8 +131,6 @@ static json_t *manifest_of(const json_t *lambda, const char *name, bool for_grap
     struct lambda_options options = options_of(lambda);
     if (!lambda_options_write(&options, false, manifest))
         cli_must(NULL);
-    /* Without the default, the upload would keep the conventions of the same file in service. */
-    json_object_set(manifest, "conventions", json_object_get(lambda, "conventions"));
     if (json_object_set(manifest, LAMBDA_DELETES, json_object_get(lambda, LAMBDA_DELETES)) != 0)
         json_object_del(manifest, LAMBDA_DELETES); /* the store does not know the option */
     if (share != 0) {

@@ -91,8 +91,8 @@ static void print_summary(const json_t *lambda)
     print_row("health", health.summary[0] != '\0' ? health.summary : health.status);
     print_triggers(lambda);
     print_members("options", lambda, NAMES("isolation", "placement", "order"));
-    const char *conventions = json_string_value(json_object_get(lambda, "conventions"));
-    print_row("conventions", conventions != NULL && strcmp(conventions, "level-6") != 0 ? conventions : NULL);
+    const char *mark = json_string_value(json_object_get(lambda, "conventions"));
+    print_row("outdated", mark != NULL && strcmp(mark, "level-5") == 0 ? "from before 0.6.0; upload it again" : NULL);
     print_row("deletes", json_is_true(json_object_get(lambda, "deletes")) ? "yes" : NULL);
     print_row("events", cli_member(lambda, "events", scratch));
     print_members("work", lambda, NAMES("runs", "effects", "queued", "superseded"));

@@ -12,6 +12,7 @@
 #include "cli/lambda/upload.h"
 #include "core/base/clock.h"
 #include "protocol/bom.h"
+#include "protocol/lambda/conventions.h"
 #include "protocol/lambda/lambda_name.h"
 
 /* --- put --------------------------------------------------------------------------------------------------------- */
@@ -181,6 +182,8 @@ static void read_option(const struct argp_state *state, struct lambda *self, con
     json_t *object = cli_must(json_pack("{s:o}", option->name, value));
     if (!lambda_options_read(&self->options, object, error, sizeof(error)))
         argp_error(state, "%s%s; got: %s", flag, error + strlen(option->name), arg);
+    if (self->options.conventions == LAMBDA_CONVENTIONS_LEVEL_5)
+        argp_error(state, "%s", LAMBDA_CONVENTIONS_REFUSED);
     json_object_update_missing(object, self->given);
     json_decref(self->given);
     self->given = object;
@@ -310,14 +313,6 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     }
 }
 
-static void tell_conventions(const struct lambda *self, const json_t *reset)
-{
-    const char *former = json_string_value(json_object_get(reset, "conventions"));
-    if (former != NULL && json_object_get(self->given, "conventions") == NULL)
-        cli_complain(&self->common, "warning: this reset conventions (was %s); --conventions %s keeps them", former,
-                     former);
-}
-
 /* What came of an upload; NULL: nothing that can be read. Returns an exit code. */
 static int show_upload(const struct lambda *self, const char *name, const json_t *json)
 {
@@ -327,7 +322,6 @@ static int show_upload(const struct lambda *self, const char *name, const json_t
     else if (json != NULL)
         printf("%s: version %s, %s\n", name, cli_member(json, "version", version), cli_member(json, "state", scratch));
     cli_lambda_warn(self, json);
-    tell_conventions(self, json_object_get(json, "reset"));
     cli_lambda_show_pins(self, name, json);
     if (json != NULL && !self->common.json && self->object != NULL)
         printf("from version %s of the object, SHA-256 %s\n",
@@ -503,7 +497,9 @@ static void add_table_options(struct argp_option *options)
 {
     for (size_t i = 0; i < LAMBDA_OPTION_COUNT; i++) {
         const struct lambda_option *option = &lambda_option_table[i];
-        options[i] = (struct argp_option){option->flag, OPTION_TABLE + (int)i, option->argument, 0, option->help, 0};
+        options[i] = (struct argp_option){option->flag,     OPTION_TABLE + (int)i,
+                                          option->argument, option->help == NULL ? OPTION_HIDDEN : 0,
+                                          option->help,     0};
     }
 }
 

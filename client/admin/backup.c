@@ -6,7 +6,6 @@
 #include "api/sluice_backup.h"
 #include "client/admin/restore_clock.h"
 #include "client/control__.h"
-#include "protocol/lambda/conventions.h"
 #include "protocol/lambda/deletes.h"
 #include "protocol/lambda/lambda_pins.h"
 #include "protocol/lambda/replace.h"
@@ -87,9 +86,8 @@ static json_t *version_json(const struct map *map, const struct map_lambda *lamb
                   "placement", lambda->placement, "isolation", lambda->isolation, "order", map_lambda_order(lambda),
                   "enabled", lambda->enabled, "for_graphs", lambda->watch_count == 0, "share",
                   (json_int_t)lambda->share, "signature", lambda->signature, "image", lambda->image, "canary", canary);
-    const struct lambda_options recorded = {.conventions = lambda_conventions_of(map, lambda)};
     if (lambda_options_write(&lambda->options, false, version) &&
-        lambda_options_write_conventions(&recorded, version) && add_backfills(version, lambda) &&
+        lambda_options_write_conventions(&lambda->options, version) && add_backfills(version, lambda) &&
         json_object_set(version, LAMBDA_DELETES, json_boolean(lambda->options.deletes)) == 0 &&
         add_replacing(version, lambda) &&
         (lambda->permissions == NULL || json_object_set(version, "permissions", lambda->permissions) == 0) &&

@@ -87,7 +87,7 @@ void canary__show(void *document, const struct gather *gather, const struct map_
                   "watches", lambda__watches_json(canary), "signed_by", canary->signed_by);
     json_object_update(trial, more);
     json_decref(more);
-    (void)lambda_options_write(&canary->options, true, trial);
+    (void)lambda_options_show(&canary->options, trial);
     if (canary->permissions != NULL)
         json_object_set(trial, "permissions", canary->permissions);
     json_object_set_new(document, "canary", trial);

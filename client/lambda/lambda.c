@@ -1,5 +1,6 @@
 /* Lambdas: an upload is tried on a node first, kept as an object, then named in the map, which is what makes nodes load
  * it. */
+#include <elf.h>
 #include <jansson.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
@@ -20,6 +21,7 @@
 #include "protocol/lambda/backfill.h"
 #include "protocol/lambda/batches.h"
 #include "protocol/lambda/bundle.h"
+#include "protocol/lambda/conventions.h"
 #include "protocol/lambda/deletes.h"
 #include "protocol/lambda/kept_files.h"
 #include "protocol/lambda/listed.h"
@@ -51,7 +53,6 @@ static void lambda_deinit(struct job *job)
     json_decref(self->patch);
     json_decref(self->manifest);
     json_decref(self->inherited);
-    json_decref(self->reset);
     json_decref(self->permissions);
     json_decref(self->warning);
     json_decref(self->drops);
@@ -166,9 +167,9 @@ static void uploaded_answer(struct lambda_job *self, const char *state)
     const struct map_lambda *lambda = self->replaces ? map_lambda_find(map, self->job.name) : NULL;
     const struct withdrawn_range range = {self->from_ns, MIN(self->to_ns, REPLACE_NO_END)};
     json_t *outdated = lambda != NULL ? outdated_by_replace(map, lambda, range, self->job.grants) : NULL;
-    job__answer_document(&self->job, json_pack("{s:s, s:I, s:s, s:s, s:O*, s:O*, s:o*, s:o*}", "name", self->job.name,
+    job__answer_document(&self->job, json_pack("{s:s, s:I, s:s, s:s, s:O*, s:o*, s:o*}", "name", self->job.name,
                                                "version", (json_int_t)self->version, "sha256", self->sha256, "state",
-                                               state, "warning", self->warning, "reset", self->reset, LAMBDA_PINS,
+                                               state, "warning", self->warning, LAMBDA_PINS,
                                                lambda_pins_show(self->pinning.pins), OUTDATED, outdated));
 }
 
@@ -479,8 +480,25 @@ static bool repeats_results(const struct lambda_job *self)
            (self->to_ns == 0 || self->to_ns > map_lambda_after(former));
 }
 
+/* See conventions.h. The mark does not affect a shared object. */
+static void tell_mark(struct lambda_job *self)
+{
+    const struct map_lambda *former = lambda_job__replaced(self);
+    if (self->made_of != NULL ||
+        (self->file_size >= SELFMAG && memcmp(sluice_value_data(self->file), ELFMAG, SELFMAG) == 0))
+        return;
+    if (self->options.conventions == LAMBDA_CONVENTIONS_LEVEL_5)
+        add_warning(self,
+                    "it counts as a lambda from before 0.6.0, so Python fails the calls whose meaning has changed; "
+                    "upload it again, without the setting conventions");
+    else if (former != NULL && former->options.conventions == LAMBDA_CONVENTIONS_LEVEL_5)
+        add_warning(self, "this replaces a version from before 0.6.0: Python now stores NumPy numbers as JSON, encodes "
+                          "arrays by their content type, and gives small whole event times a unit");
+}
+
 static void validated(struct lambda_job *self)
 {
+    tell_mark(self);
     if (!self->dry_run && repeats_results(self))
         add_warning(self, "events that have run before will have two results in histories, aggregates and windows; "
                           "--replace (\"replace\": true) supersedes the earlier ones");
@@ -541,8 +559,6 @@ static void checked(struct ask *ask, const struct reply *reply)
     json_decref(answer);
     if (self->isolation[0] == '\0')
         snprintf(self->isolation, sizeof(self->isolation), apart ? "process" : "inprocess");
-    json_decref(self->reset);
-    self->reset = lambda_settings__reset(self);
     if (self->watches == NULL)
         job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
     else if (!lambda_job__watches_permitted(self) || !lambda_job__name_permitted(self))
@@ -625,15 +641,16 @@ static void choose_validator(struct lambda_job *self)
         lambda_job__gather_statuses(self, validators_known);
 }
 
-/* A script that uploads the same file again must not change what it writes. A changed option or a rollback names the
- * conventions anyway, unless it resets them. */
-static void keep_conventions(struct lambda_job *self)
+/* The mark alone is no difference, so that a site file that has not changed uploads nothing. */
+static void keep_mark_in_dry_run(struct lambda_job *self)
 {
     const struct map_lambda *serving = lambda_job__replaced(self);
-    if (self->made_of != NULL || json_object_get(self->manifest, "conventions") != NULL)
+    if (!self->dry_run || self->made_of != NULL || serving == NULL ||
+        json_object_get(self->manifest, LAMBDA_CONVENTIONS) != NULL)
         return;
-    const bool same = serving != NULL && strcmp(serving->sha256, self->sha256) == 0;
-    self->options.conventions = same ? serving->options.conventions : LAMBDA_CONVENTIONS_LEVEL_6;
+    self->options.conventions = serving->options.conventions;
+    if (!lambda_settings__unchanged(self))
+        self->options.conventions = LAMBDA_CONVENTIONS_LEVEL_6;
 }
 
 /* Code that is in service goes on getting deletes, also if a site file that predates the option declares it. */
@@ -653,8 +670,8 @@ void lambda_job__validate(struct lambda_job *self)
     struct signature_claim claim;
     char words[256];
     const char *why = words;
-    keep_conventions(self);
     keep_deletes(self);
+    keep_mark_in_dry_run(self);
     if (!lambda_job__name_permitted(self)) /* the file is stored under the name before the map judges the change */
         return;
     if (self->dry_run && lambda_settings__unchanged(self)) {

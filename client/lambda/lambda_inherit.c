@@ -27,9 +27,9 @@ static const struct map_lambda *predecessor(const struct lambda_job *self, const
     return lambda->canary != NULL && json_object_get(manifest, "canary") != NULL ? lambda->canary : lambda;
 }
 
-/* A signature and the conventions belong to a file, and a backfill continues by itself. The standard profile must yield
- * to a bundle that gains packages. A canary always has the placement and the order of the version in service. The
- * node's process is kept only if nothing needs a sandbox, which validation decides. */
+/* A signature belongs to a file, an upload removes the mark of conventions.h, and a backfill continues by itself. The
+ * standard profile must yield to a bundle that gains packages. A canary always has the placement and the order of the
+ * version in service. The node's process is kept only if nothing needs a sandbox, which validation decides. */
 static json_t *settings_of(const struct map_lambda *lambda, bool for_canary)
 {
     json_auto_t *settings =

@@ -27,7 +27,6 @@ struct lambda_job {
     json_t *patch;       /* of the settings in service; NULL: none */
     json_t *manifest;    /* with a bundle's defaults */
     json_t *inherited;   /* see lambda_inherit__.h */
-    json_t *reset;       /* see lambda_settings__reset */
     json_t *permissions; /* NULL: unrestricted */
     bool replaces;       /* its backfill does; `from_ns` and `to_ns` are then event times */
     bool implies_model;  /* its bundle makes its profile "model" */

@@ -42,7 +42,7 @@ static json_t *current_settings(const struct lambda_job *self)
                   time_json(self->to_ns != 0 ? to : 0));
     if (self->replaces && same_kind && json_object_set_new(settings, "replace", json_true()) != 0)
         return NULL;
-    return lambda_options_write(&lambda->options, true, settings) ? json_incref(settings) : NULL;
+    return lambda_options_show(&lambda->options, settings) ? json_incref(settings) : NULL;
 }
 
 static const char *text_or(const char *text, const json_t *current, const char *name)
@@ -65,23 +65,13 @@ static json_t *new_settings(const struct lambda_job *self, const json_t *current
         self->permissions, "from", time_json(self->from_ns), "to", time_json(self->to_ns));
     if (self->replaces && json_object_set_new(settings, "replace", json_true()) != 0)
         return NULL;
-    return lambda_options_write(&self->options, true, settings) ? json_incref(settings) : NULL;
+    return lambda_options_show(&self->options, settings) ? json_incref(settings) : NULL;
 }
 
 bool lambda_settings__unchanged(const struct lambda_job *self)
 {
     json_auto_t *current = current_settings(self), *settings = new_settings(self, current);
     return json_equal(current, settings);
-}
-
-json_t *lambda_settings__reset(const struct lambda_job *self)
-{
-    const struct map_lambda *former = lambda_job__replaced(self);
-    if (self->made_of != NULL || former == NULL || former->options.conventions == self->options.conventions ||
-        json_object_get(self->manifest, "conventions") != NULL)
-        return NULL;
-    json_auto_t *reset = json_object();
-    return lambda_options_write_conventions(&former->options, reset) ? json_incref(reset) : NULL;
 }
 
 static json_t *all_watches(const struct map_lambda *lambda)

@@ -6,8 +6,6 @@
 
 /* Does the upload have the same file and settings? One without an isolation matches either kind. */
 bool lambda_settings__unchanged(const struct lambda_job *self);
-/* The former conventions, if another file changes them although the manifest does not name them. Otherwise NULL. */
-json_t *lambda_settings__reset(const struct lambda_job *self);
 /* Ends a dry run. */
 void lambda_settings__respond(struct lambda_job *self);
 /* Applies a patch to the manifest of the version in service. False: out of memory. */

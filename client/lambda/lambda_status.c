@@ -195,7 +195,7 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
                   "watches", lambda__watches_json(lambda), "counters", "error", "last_error", "cursors", "nodes");
     if (document == NULL)
         return NULL;
-    (void)lambda_options_write(&lambda->options, true, document);
+    (void)lambda_options_show(&lambda->options, document);
     json_object_set_new(document, "identity", json_sprintf("%llu", (unsigned long long)lambda->identity));
     if (lambda->first_name != NULL)
         json_object_set_new(document, FIRST_NAME, json_string(lambda->first_name));

@@ -31,7 +31,7 @@
 enum backup_kind {
     BACKUP_BEGIN = 1,   /* body: a JSON document, see docs/design/formats.md */
     BACKUP_RECORDS = 2, /* body: `count` records */
-    BACKUP_MARK = 3,    /* body: where the writer would go on; see also cli/backup/restore_conventions.c */
+    BACKUP_MARK = 3,    /* body: where the writer would go on */
     BACKUP_END = 4,     /* body: a JSON document with totals */
     /* Body: records of lambda files or parked events, whose keys are under _sluice/. They are not versions of the
      * backup: `count` is 0. */

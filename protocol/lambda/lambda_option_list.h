@@ -4,11 +4,12 @@
  *
  * The columns are those of struct lambda_option: name, flag, kind, level, max, argument and help. Zero is each option's
  * default. Add rows at the end: all releases must write a map's options in the same order. The LIMIT rows are the
- * members of struct lambda_limits, in its frozen order. */
+ * members of struct lambda_limits, in its frozen order. The MARK row is stored like an option, but users do not set it;
+ * see conventions.h. */
 #ifndef SLUICE_LAMBDA_OPTION_LIST_H
 #define SLUICE_LAMBDA_OPTION_LIST_H
 
-#define LAMBDA_OPTIONS(OPTION, LIMIT)                                                                                  \
+#define LAMBDA_OPTIONS(OPTION, LIMIT, MARK)                                                                            \
     OPTION(deterministic, "deterministic", FLAG, 4, 1, NULL,                                                           \
            "Declare that every run of an event makes the same writes, which lets Sluice apply them with less work")    \
     OPTION(cut, "cut", CHOICE, 4, 1, "event|origin",                                                                   \
@@ -49,9 +50,7 @@
            "for a bundle with Python packages or an environment)")                                                     \
     OPTION(sample, "sample", FLAG, 6, 1, NULL,                                                                         \
            "With --order latest: let a backfill skip to each key's newest version too (default: it handles all)")      \
-    OPTION(conventions, "conventions", CHOICE, 7, 1, "level-6|level-5",                                                \
-           "How a Python lambda stores NumPy values and reads whole event times. level-5 keeps raw bytes and "         \
-           "nanoseconds (default: level-6, unless the same file is in service with level-5)")                          \
+    MARK(conventions, "conventions", CHOICE, 7, 1, "level-6|level-5", NULL)                                            \
     OPTION(late_calls, "late-calls", CHOICE, 7, 1, "run|drop",                                                         \
            "drop refuses calls as soon as they would be late, and skips the trigger events of callers who have gone "  \
            "(default: run)")                                                                                           \

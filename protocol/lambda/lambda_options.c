@@ -13,7 +13,8 @@
 #define OPTION_ROW(name, ...) ROW(name, name, __VA_ARGS__)
 #define LIMIT_ROW(name, ...)  ROW(limits.name, name, __VA_ARGS__)
 
-const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT] = {LAMBDA_OPTIONS(OPTION_ROW, LIMIT_ROW)};
+const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT] = {
+    LAMBDA_OPTIONS(OPTION_ROW, LIMIT_ROW, OPTION_ROW)};
 
 static const char *member_of(const struct lambda_options *self, const struct lambda_option *option)
 {
@@ -205,6 +206,14 @@ bool lambda_options_write(const struct lambda_options *self, bool all, json_t *o
             return false;
     }
     return true;
+}
+
+bool lambda_options_show(const struct lambda_options *self, json_t *object)
+{
+    const bool good = lambda_options_write(self, true, object);
+    if (self->conventions == LAMBDA_CONVENTIONS_LEVEL_6)
+        (void)json_object_del(object, lambda_option_table[LAMBDA_OPTION_INDEX_conventions].name);
+    return good;
 }
 
 bool lambda_options_write_conventions(const struct lambda_options *self, json_t *object)

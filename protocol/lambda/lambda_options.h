@@ -29,8 +29,7 @@ enum lambda_profile { LAMBDA_PROFILE_STANDARD, LAMBDA_PROFILE_MODEL };
 /* In WIRE_LAMBDA_CHECK: the upload has LAMBDA_PROFILE_MODEL. */
 #define WIRE_FLAG_MODEL (1U << 21)
 
-/* What a lambda's values and times mean. The meaning of each is frozen: a release that changes one adds another, and
- * names it in new uploads. */
+/* See conventions.h. */
 enum lambda_conventions { LAMBDA_CONVENTIONS_LEVEL_6, LAMBDA_CONVENTIONS_LEVEL_5 };
 
 #define LAMBDA_MEMBER_FLAG(name)                    uint32_t name;
@@ -47,7 +46,7 @@ enum lambda_conventions { LAMBDA_CONVENTIONS_LEVEL_6, LAMBDA_CONVENTIONS_LEVEL_5
 /* All zeros are the defaults, and equal options are equal bytes. */
 struct lambda_options {
     struct lambda_limits limits;
-    LAMBDA_OPTIONS(LAMBDA_OPTION_MEMBER, LAMBDA_OPTION_OMITTED)
+    LAMBDA_OPTIONS(LAMBDA_OPTION_MEMBER, LAMBDA_OPTION_OMITTED, LAMBDA_OPTION_MEMBER)
 };
 
 enum lambda_option_kind {
@@ -67,14 +66,14 @@ struct lambda_option {
     uint32_t level;       /* of the cluster, for any value but the default */
     uint32_t max;         /* of a number; of a choice or a set, the index of its last value */
     const char *argument; /* in help texts; for a choice or a set, its values in order, separated by | */
-    const char *help;
+    const char *help;     /* NULL: it is a mark */
     size_t offset;
 };
-enum { LAMBDA_OPTIONS(LAMBDA_OPTION_INDEX, LAMBDA_OPTION_INDEX) LAMBDA_OPTION_COUNT };
+enum { LAMBDA_OPTIONS(LAMBDA_OPTION_INDEX, LAMBDA_OPTION_INDEX, LAMBDA_OPTION_INDEX) LAMBDA_OPTION_COUNT };
 #define LAMBDA_OPTION_ERROR_BYTES (LABEL_ERROR_BYTES + 16)
 extern const struct lambda_option lambda_option_table[LAMBDA_OPTION_COUNT];
 /* Continues a message's list of what a document may contain: ", deterministic, cut, ...". */
-#define LAMBDA_OPTION_NAMES LAMBDA_OPTIONS(LAMBDA_OPTION_LISTED, LAMBDA_OPTION_LISTED)
+#define LAMBDA_OPTION_NAMES LAMBDA_OPTIONS(LAMBDA_OPTION_LISTED, LAMBDA_OPTION_LISTED, LAMBDA_OPTION_OMITTED)
 
 /* NULL if no option has this name. */
 const struct lambda_option *lambda_option_find(const char *name);
@@ -87,7 +86,9 @@ bool lambda_options_read_at(struct lambda_options *self, const struct json_t *ob
                             size_t size);
 /* Adds the options to the object: all of them, or those that differ from the default. False: out of memory. */
 bool lambda_options_write(const struct lambda_options *self, bool all, struct json_t *object);
-/* Adds the conventions alone, also if they are the default. */
+/* For users: adds all options, and a mark only if it is set. */
+bool lambda_options_show(const struct lambda_options *self, struct json_t *object);
+/* Adds the mark of conventions.h alone, also if it is not set. */
 bool lambda_options_write_conventions(const struct lambda_options *self, struct json_t *object);
 /* Of `other` (may be NULL) and the options that differ from their defaults, the first that needs the highest level. */
 const char *lambda_options_used(const struct lambda_options *self, const char *other);

@@ -68,12 +68,11 @@ PyObject *python_event_times(PyObject *context, PyObject *none)
                          self->memory->relative_clock);
 }
 
-PyObject *python_keeps_level_5(PyObject *context, PyObject *none)
+PyObject *python_is_outdated(PyObject *context, PyObject *none)
 {
     const struct context *self = (const struct context *)context;
     (void)none;
     if (!python_usable(self))
         return NULL;
-    return PyBool_FromLong(self->host->size > offsetof(struct sluice_host, conventions) &&
-                           self->host->conventions == 5);
+    return PyBool_FromLong(self->host->conventions == 5);
 }

@@ -546,7 +546,7 @@ static PyMethodDef context_methods[] = {
     {"_sandboxed", context_sandboxed, METH_NOARGS, NULL},
     {"_extend_deadline", context_extend_deadline, METH_O, NULL},
     {"_event_times", python_event_times, METH_NOARGS, NULL},
-    {"_keeps_level_5", python_keeps_level_5, METH_NOARGS, NULL},
+    {"_is_outdated", python_is_outdated, METH_NOARGS, NULL},
     {"_for_event", context_for_event, METH_VARARGS, NULL},
     {"_cut_ns", python_cut, METH_NOARGS, NULL},
     {"_timer_change", python_timer_change, METH_VARARGS, NULL},

@@ -134,8 +134,8 @@ PyObject *python_encode(PyObject *context, const char *call, PyObject **value, c
 void python_note_event_time(struct memory *memory, uint64_t time);
 /* Context._event_times(): the event's commit timestamp and event time, and memory.relative_clock. */
 PyObject *python_event_times(PyObject *context, PyObject *none);
-/* Context._keeps_level_5(): whether the lambda has the conventions of that cluster level. */
-PyObject *python_keeps_level_5(PyObject *context, PyObject *none);
+/* Context._is_outdated(): whether the lambda was uploaded before 0.6.0. */
+PyObject *python_is_outdated(PyObject *context, PyObject *none);
 
 /* --- writes.c, state.c: methods of Context -------------------------------------------------------------------------
  */

@@ -97,19 +97,30 @@ def _is_file(array: Any, content_type: str) -> bool:
         return False
 
 
+def _refuse_if_outdated(context: Any, former_meaning: str, remedy: str) -> None:
+    """For a call whose meaning has changed since the lambda was uploaded."""
+    if context._is_outdated():
+        raise ValueError(f"this lambda may have been written for a release before 0.6.0, which {former_meaning}. To keep that, {remedy}. "
+                         "In any case, upload it again with `sluice lambda put`, and apply its graphs again, without the setting conventions")
+
+
 def _is_raw(context: Any, value: Any, content_type: str | None, call: str) -> bool:
     """Whether the value's own memory is stored. Patches and state have no content type that could tell a reader otherwise."""
     numpy = sys.modules.get("numpy")
     if numpy is None or not isinstance(value, (numpy.ndarray, numpy.number, numpy.bool_, numpy.datetime64, numpy.void)):
         return isinstance(value, str) or _has_buffer(value)
-    if call not in ("put", "trigger") or context._keeps_level_5():
+    if call not in ("put", "trigger"):
         return True
     media = _media_type(content_type or "")
     if isinstance(value, (numpy.datetime64, numpy.void)):
-        return not media.endswith("json")
-    if not isinstance(value, numpy.ndarray):
-        return media != "" and not media.startswith("text/") and not media.endswith("json")
-    return not (media in FILE_TYPES or media.endswith("+json")) or _is_file(value, content_type or "")
+        is_raw = not media.endswith("json")
+    elif not isinstance(value, numpy.ndarray):
+        is_raw = media != "" and not media.startswith("text/") and not media.endswith("json")
+    else:
+        is_raw = not (media in FILE_TYPES or media.endswith("+json")) or _is_file(value, content_type or "")
+    if not is_raw:
+        _refuse_if_outdated(context, "stored this NumPy value as raw bytes instead of encoding it", "put value.tobytes()")
+    return is_raw
 
 
 def encode(context: Any, value: Any, content_type: str | None, call: str) -> tuple[Any, str | None]:
@@ -169,9 +180,11 @@ def time_ns(context: Any, given: Any, clock: Any, key: str = "", *, relative: bo
             return number
     if clock == "commit" and number in WRONG_UNIT:
         raise ValueError(f"commit timestamps are nanoseconds since 1970; {number} looks like seconds, milliseconds or microseconds")
-    if clock == "commit" or not 0 < number < WRONG_UNIT.stop or context._keeps_level_5():
+    if clock == "commit" or not 0 < number < WRONG_UNIT.stop:
         return number
     time = number * _unit(context, number, key, is_prefix)
+    if time != number:
+        _refuse_if_outdated(context, f"took the event time {number} as nanoseconds", f'write "{number}ns"')
     if time >= 2**63:
         raise ValueError(f'{number} is after the year 2262 in the event_time_unit of the pool of {key}; add its unit, as in "{number}ns"')
     return time
@@ -188,8 +201,7 @@ def read_time(context: Any, given: Any) -> int:
     """The argument `at`. 0 stands for the run's cut."""
     if given is None or _whole(given) == 0:
         return 0
-    number = _whole(given)
-    time = number if number is not None and context._keeps_level_5() else time_ns(context, given, "commit")
+    time = time_ns(context, given, "commit")
     if not 0 <= time < 2**64:
         raise ValueError(f"at must be a time between 1970 and the run's cut, not {given!r}")
     return max(time, 1)

@@ -151,9 +151,7 @@ void sim_lambda_round(struct sim_node *node)
     if (!sim.lambdas || self == NULL || self->slot.current == NULL)
         return;
     for (struct sim_feed *feed = self->feeds + RUN_STREAMS - 1; feed > self->feeds; feed--) { /* backfills first */
-        /* No cluster below that level has such a backfill, whose results can need labels. */
-        const bool is_early = sim_stream_backfills(feed->stream) && node->host->level < MAP_LEVEL_BACKGROUND;
-        if (feed->leads && feed->sink == NULL && sim_has_stream(feed->stream) && !is_early)
+        if (feed->leads && feed->sink == NULL && sim_has_stream(feed->stream))
             feed_start(node, feed);
         if (feed->source != NULL && sim_stream_backfills(feed->stream))
             end_backfill(feed);

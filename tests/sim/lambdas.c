@@ -44,9 +44,10 @@ void sim_lambda_draw(void)
     self->fails = !self->deterministic && one_in(3);
     self->upgrades = one_in(3);
     self->checkpoints = one_in(2);
+    const bool may_refuse = !one_in(5);
     self->one_shard = one_in(2);
     self->misled = one_in(4);
-    self->refuses = sim.seed % 3 != 0 && !sim.retains && !self->deterministic && self->batch == 0;
+    self->refuses = sim.seed % 3 != 0 && may_refuse && !sim.retains && !self->deterministic && self->batch == 0;
     self->reorders = self->upgrades && self->order != LAMBDA__BY_SHARD && !self->latest && one_in(2);
     self->canaries = self->upgrades && !self->reorders && one_in(2);
     self->internal = !self->checkpoints && one_in(2); /* they would overtake the deferred events of their key */
@@ -324,6 +325,7 @@ void sim_lambda_start(struct sim_node *node)
         node->lambda = calloc(1, sizeof(*node->lambda));
     struct sim_lambda *self = node->lambda;
     ASSERT(self != NULL);
+    self->starts++;
     self->poke_ns = 0;
     self->engine = (struct delivery){.options = {.deadline_ns = sim_delivery.fails ? 400 * NS_PER_MS : 600 * NS_PER_S,
                                                  .away_ns = 300 * NS_PER_MS,

@@ -97,6 +97,7 @@ struct sim_lambda {
     struct lambda__slot slot;
     struct sim_worker *workers;
     struct sim_feed feeds[RUN_STREAMS];
+    uint64_t starts;  /* of its process */
     bool owes_round;  /* the engine has asked for one */
     uint64_t poke_ns; /* when its next turn is due; 0: none is */
 };

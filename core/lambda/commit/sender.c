@@ -106,6 +106,7 @@ static bool has_room(struct lambda__line *line)
 static bool launch(struct lambda__event *event, struct lambda__request *request)
 {
     struct lambda__line *line = event->line;
+    const struct lambda_feed *feed = event->item.feed;
     if (request == NULL) {
         event->outbox.failure = SLUICE_MEMORY;
         line->halted = true;

@@ -79,7 +79,6 @@ struct lambda *lambda__create(struct lambda_host *host, struct lambda__slot *slo
     self->placement = lambda__placed(entry);
     self->order = lambda__ordered(entry);
     self->options = entry->options;
-    self->options.conventions = lambda_conventions_of(map, entry);
     self->permissions = json_incref(entry->permissions);
     self->selects = entry->options.selector[0] != '\0';
     self->absent = self->unselected = !map_loads(entry->options.selector, host->options.compute, host->options.labels);

@@ -286,7 +286,7 @@ class Context:
     def _cut_ns(self) -> int:
         return self._cut.until
 
-    def _keeps_level_5(self) -> bool:
+    def _is_outdated(self) -> bool:
         return self._settings.options.get("conventions") == "level-5"
 
     def _event_times(self) -> tuple[int, int, bool]:

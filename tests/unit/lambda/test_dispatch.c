@@ -123,7 +123,7 @@ Test(dispatch, what_keeps_failing_is_parked_with_its_error_and_holds_up_nobody)
     cr_assert_eq(fake_status(bench.host, "probe", "failures"), 5);
     cr_assert_str_eq(fake_note(bench.fake, "_sluice/parked/probe/1.1.1.0").value,
                      "{\"key\":\"in/a\",\"version\":1,\"shard\":1,\"revision\":1,\"time_ns\":10,"
-                     "\"error\":\"on purpose, try 5\"}");
+                     "\"origin\":\"10 0 0\",\"error\":\"on purpose, try 5\"}");
     bench_destroy(&bench);
 }
 

@@ -9,7 +9,9 @@
 #include "fake.h"
 
 #define NOTE "_sluice/parked/probe/1.1.1.0"
-#define TEXT "{\"key\":\"in/a\",\"version\":1,\"shard\":1,\"revision\":1,\"time_ns\":10,\"error\":\"%s\"}"
+#define TEXT                                                                                                           \
+    "{\"key\":\"in/a\",\"version\":1,\"shard\":1,\"revision\":1,\"time_ns\":10,\"origin\":\"10 0 "                     \
+    "0\",\"error\":\"%s\"}"
 
 struct bench {
     struct fake *fake;

@@ -119,7 +119,8 @@ static void answer(void *arg, enum sluice_status status, const void *body, size_
     pthread_mutex_unlock(&test.lock);
 }
 
-static enum sluice_status run_far(uint64_t version, uint64_t revision, const char *key, struct letter *letter)
+static enum sluice_status run_far_with(const struct wire_run_terms *terms, uint64_t version, uint64_t revision,
+                                       const char *key, struct letter *letter)
 {
     struct buf *value = buf_dup(test.values[revision], sizeof(test.values[revision]));
     char type[64] = "text/plain";
@@ -134,11 +135,15 @@ static enum sluice_status run_far(uint64_t version, uint64_t revision, const cha
                                   .revision = revision,
                                   .time = revision * 10,
                                   .owner = value};
-    enum sluice_status status =
-        lambda_host_run(test.far, "probe", version, 3, 1, &event, &(struct run_origin){.time = event.time},
-                        &(struct wire_run_terms){0}, answer, letter);
+    enum sluice_status status = lambda_host_run(test.far, "probe", version, 3, 1, &event,
+                                                &(struct run_origin){.time = event.time}, terms, answer, letter);
     buf_unref(value);
     return status;
+}
+
+static enum sluice_status run_far(uint64_t version, uint64_t revision, const char *key, struct letter *letter)
+{
+    return run_far_with(&(struct wire_run_terms){.caller = 1}, version, revision, key, letter);
 }
 
 static enum sluice_status run_on_replica(const struct lambda_errand *errand, struct letter *letter)
@@ -148,7 +153,10 @@ static enum sluice_status run_on_replica(const struct lambda_errand *errand, str
     memcpy(&run, errand->request->data, sizeof(run));
     snprintf(key, sizeof(key), "%.*s", (int)run.key_size,
              (const char *)errand->request->data + sizeof(run) + run.name_size);
-    return run_far(run.lambda, run.revision, key, letter);
+    struct wire_run_terms terms;
+    size_t size = errand->request->size;
+    cr_assert(run_terms_take(errand->request->data, &size, &terms));
+    return run_far_with(&terms, run.lambda, run.revision, key, letter);
 }
 
 static void carry(const struct lambda_errand *errand, struct letter *letter)
@@ -457,26 +465,22 @@ Test(spread, a_node_runs_for_others_what_it_has_in_service_and_has_room_for)
     pthread_mutex_unlock(&test.far->lock);
     cr_assert_eq(run_far(2, 1, "in/1", &test.letters[0]), SLUICE_NOT_FOUND, "a version that comes later, or is gone");
     atomic_store(&test.far_halts, true);
-    unsigned taken = 0;
     char key[32];
     enum sluice_status status = SLUICE_OK;
-    for (; taken < ERRANDS_MAX; taken++) {
-        snprintf(key, sizeof(key), "in/%u", taken);
-        cr_assert_eq(run_far(1, 1, key, &test.letters[taken]), SLUICE_OK);
-        if (answered(&test.letters[taken], &status))
-            break;
+    for (unsigned i = 0; i < 3; i++) {
+        snprintf(key, sizeof(key), "in/%u", i);
+        cr_assert_eq(run_far(1, 1, key, &test.letters[i]), SLUICE_OK);
     }
-    cr_assert_eq(status, SLUICE_BUSY);
+    const struct wire_run_terms choice = {.caller = 1, .flags = RUN_TERMS_MOVE, .alternative = {.slots = 2}};
+    cr_assert_eq(run_far_with(&choice, 1, 1, "in/3", &test.letters[3]), SLUICE_OK);
+    EVENTUALLY(answered(&test.letters[3], &status), "it is refused");
+    cr_assert_eq(status, SLUICE_BUSY, "its key lives on an idle node");
     /* Two runs that do not return keep the lambda from further ones; who asked is told all the same. */
-    for (unsigned i = 0; i < 2; i++) {
+    for (unsigned i = 0; i < 3; i++) {
         EVENTUALLY(answered(&test.letters[i], &status), "number %u is answered", i);
-        cr_assert_eq(status, SLUICE_UNPROCESSABLE);
+        cr_assert_eq(status, i < 2 ? SLUICE_UNPROCESSABLE : SLUICE_BUSY);
     }
-    usleep(200000); /* the last one came a little later than the first */
     atomic_store(&test.far_halts, false);
-    for (unsigned i = 2; i < taken; i++)
-        EVENTUALLY(answered(&test.letters[i], &status), "number %u is answered", i);
-    cr_assert_eq(status, SLUICE_BUSY, "whoever asked has given the last one up by now");
     end();
 }
 

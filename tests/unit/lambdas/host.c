@@ -110,6 +110,15 @@ static void context_say(struct sluice_context *context, const char *format, ...)
     va_end(arguments);
 }
 
+static void host_print(const struct sluice_host *host, const char *format, ...)
+{
+    struct stage *self = host->self;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(self->line, sizeof(self->line), format, arguments);
+    va_end(arguments);
+}
+
 static const struct stored *find(const struct stage *self, const char *key, uint64_t version)
 {
     const struct stored *found = NULL;
@@ -353,6 +362,7 @@ struct stage *stage_open_text(const char *name, const char *text, const char *co
                                       .remove = context_remove,
                                       .trigger = context_put,
                                       .log = context_say,
+                                      .print = host_print,
                                       .fail = context_say,
                                       .counter = context_counter,
                                       .list_at = context_list_at,

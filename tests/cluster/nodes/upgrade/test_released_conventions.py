@@ -1,4 +1,4 @@
-"""A Python lambda keeps the conventions for values and times of the release that it was uploaded to."""
+"""A Python lambda from before 0.6.0 keeps running, but a call whose meaning has changed fails until the lambda is uploaded again."""
 
 import itertools
 import json
@@ -6,10 +6,10 @@ import struct
 import sys
 
 import pytest
-from harness import BUILD, Cluster, Empty
+from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda, lambda_status, upload_lambda
-from mixed import LEVEL, RELEASES, Mixed
+from mixed import Released, upgrade
 from sluice_cli import run_cli
 
 SCORE = """
@@ -19,142 +19,150 @@ INTO = config().get("into", "")
 
 @on_prefix("in/")
 def score(event, context):
-    context.put(f"{INTO}/{event.key}", numpy.float32([0.25, 0.75]).max(), event_time=1_700_000_000)
+    number = numpy.float32([0.25, 0.75]).max()
+    value, time = {
+        b"number": (number, None),
+        b"time": (b"x", 1_700_000_000),
+        b"clear": (numpy.float32([0.75]), 1_700_000_000 * 10**9),
+    }[bytes(event.value)]
+    context.put(f"{INTO}/{event.key}", value, event_time=time)
 """
-LEVEL_5 = struct.pack("f", 0.75), "1970-01-01T00:00:01.700000000Z"
-LEVEL_6 = b"0.75", "2023-11-14T22:13:20.000000000Z"
+RAW, SECONDS = struct.pack("f", 0.75), "2023-11-14T22:13:20.000000000Z"
 OPTIONS = {"load_timeout_ms": 60000}
 numbers = itertools.count()
 
 
-def results(cluster, *names):
-    """The value and the event time that each lambda writes for a new event."""
-    key, client = f"in/{next(numbers)}", cluster.http()
-    assert client.put(key, b"x").status == 201
+def send(cluster, kind):
+    key = f"in/{next(numbers)}"
+    assert cluster.http().put(key, kind).status == 201
+    return key
+
+
+def result(cluster, name, key):
+    cluster.wait_for(lambda: cluster.http().get(f"{name}/{key}").status == 200, PATIENCE_S, f"{name} does not run")
+    found = cluster.http().get(f"{name}/{key}")
+    return found.body, found.headers["Sluice-Object-Time"]
+
+
+def assert_current(cluster, *names):
+    number, time = send(cluster, b"number"), send(cluster, b"time")
     for name in names:
-        cluster.wait_for(lambda name=name: client.get(f"{name}/{key}").status == 200, PATIENCE_S, f"{name} does not run")
-    found = [client.get(f"{name}/{key}") for name in names]
-    return [(each.body, each.headers["Sluice-Object-Time"]) for each in found]
+        assert (result(cluster, name, number)[0], result(cluster, name, time)[1]) == (b"0.75", SECONDS)
+
+
+def assert_outdated(cluster, *names):
+    number, time, clear = (send(cluster, kind) for kind in (b"number", b"time", b"clear"))
+    for name in names:
+        assert result(cluster, name, clear) == (RAW, SECONDS)
+
+        def errors(name=name):
+            parked = lambda_status(cluster, name.replace("stage", "graph.stage"))["parked_events"]
+            return {event["key"]: event["error"] for event in parked}
+
+        cluster.wait_for(lambda: {number, time} <= set(errors()), PATIENCE_S, f"{name} has not refused both writes")
+        for key, remedy in (number, "value.tobytes()"), (time, '"1700000000ns"'):
+            assert remedy in errors()[key] and "upload it again" in errors()[key]
+            assert cluster.http().get(f"{name}/{key}").status == 404
 
 
 def install(cluster, name, source=SCORE, **manifest):
     install_lambda(cluster, name, source, config={"into": name}, **OPTIONS, **manifest)
 
 
-def cli(cluster, *words, build=BUILD):
-    return run_cli(*words, url=cluster.url, build=build)
+def put_graph(cluster):
+    graph = {"vertices": [{"name": "stage", "prefix": "in/", "lambda": "image", "config": {"into": "stage"}}]}
+    assert cluster.http(90).call("PUT", "/v1/graphs/graph", json.dumps(graph), Content_Type="application/json").status < 300
 
 
 def deploy(cluster, **manifest):
     install(cluster, "plain", SCORE + "# first", **manifest)
     install(cluster, "plain", **manifest)
-    install(cluster, "boxed", isolation="process", **manifest)
     install_lambda(cluster, "image", SCORE, enabled=False, **OPTIONS, **manifest)
-    graph = {"vertices": [{"name": "stage", "prefix": "in/", "lambda": "image", "config": {"into": "stage"}}]}
-    assert cluster.http(90).call("PUT", "/v1/graphs/graph", json.dumps(graph), Content_Type="application/json").status < 300
-    return "plain", "boxed", "stage"
+    put_graph(cluster)
+    return "plain", "stage"
 
 
-@pytest.mark.parametrize(("commit", "expected"), [("502ddcb5", LEVEL_5), ("dc834382", LEVEL_6)])
-def test_lambdas_keep_their_results_through_an_upgrade_and_a_restore(released_5, released_6, commit, expected, tmp_path):
-    old = released_5 if commit == "502ddcb5" else released_6
-    with Mixed(nodes_from=old, gateway_from=old, nodes=1) as cluster:
-        cluster.wait_level(RELEASES[commit][0])
-        names = deploy(cluster)
-        assert results(cluster, *names) == [expected] * 3
-        cli(cluster, "backup", tmp_path / "old.sluice", build=old)
+def cli(cluster, *words, **options):
+    return run_cli(*words, url=cluster.url, **options)
 
-        cluster.replace(1, BUILD / "sluiced", LEVEL)
-        cluster.wait_level(LEVEL)
-        cluster.gateway.kill()
-        cluster.gateway.command[0] = str(BUILD / "sluice-gateway")
-        cluster.gateway.start()
-        cluster.wait_ready()
-        assert results(cluster, *names) == [expected] * 3
+
+@pytest.mark.parametrize(("release", "manifest", "check"), [
+    ("502ddcb5", {}, assert_outdated),
+    ("dc834382", {}, assert_current),
+    ("d1baca53", {}, assert_current),
+    ("d1baca53", {"conventions": "level-5"}, assert_outdated),
+], indirect=["release"], ids=["0.5.0", "0.6.0", "0.7.0", "0.7.0 with level-5"])
+def test_no_write_changes_its_meaning_through_an_upgrade_or_a_restore(release, manifest, check, tmp_path):
+    with Released(release.build) as cluster:
+        cluster.wait_level(release.level)
+        names = deploy(cluster, **manifest)
+        cli(cluster, "backup", tmp_path / "old.sluice", build=release.build)
+        upgrade(cluster)
         cli(cluster, "backup", tmp_path / "new.sluice")
-
-        conventions = lambda_status(cluster, "plain")["conventions"]
-        assert conventions == ("level-5" if expected == LEVEL_5 else "level-6")
+        check(cluster, *names)
         cli(cluster, "lambda", "rollback", "plain")
-        cli(cluster, "lambda", "set", "boxed", "--retry-ms", "10")
-        install(cluster, "boxed", isolation="process")
-        install(cluster, "fresh")
-        assert results(cluster, *names, "fresh") == [expected] * 3 + [LEVEL_6]
+        check(cluster, "plain")
 
     for file in "old.sluice", "new.sluice":
         with Empty(nodes=1) as target:
             cli(target, "restore", tmp_path / file)
-            assert results(target, *names) == [expected] * 3
+            check(target, *names)
 
 
-@pytest.mark.parametrize(("release", "by_cli", "by_rest"), [
-    ("67483e2b", ("level-5", False), ("level-5", False)),
-    ("502ddcb5", ("level-5", True), ("level-6", True)),
-    ("dc834382", ("level-6", False), ("level-6", True)),
-], indirect=["release"], ids=["level 4", "level 5", "level 6"])
-def test_a_restore_infers_the_conventions_and_says_when_it_is_not_sure(release, by_cli, by_rest, tmp_path):
-    with Mixed(nodes_from=release.build, gateway_from=release.build, nodes=1) as cluster:
-        cluster.wait_level(release.level)
-        names = deploy(cluster, placement="leader")
-        install_lambda(cluster, "native", (release.build / "lambdas/peak.so").read_bytes(), placement="leader")
-        original = results(cluster, *names)
-        cli(cluster, "backup", "--at", "now", tmp_path / "cli.sluice", build=release.build)
-        (tmp_path / "rest.sluice").write_bytes(cluster.http().call("GET", "/v1/backup?lambdas=true").body)
-
-    right = "level-6" if release.level == 6 else "level-5"
-    for file, (conventions, warns) in ("cli.sluice", by_cli), ("rest.sluice", by_rest):
-        with Empty(nodes=1) as target:
-            said = cli(target, "restore", tmp_path / file).stderr
-            assert lambda_status(target, "plain")["conventions"] == conventions
-            assert ("conventions" in said, "plain" in said, "native" in said) == (warns, warns, False), said
-            if conventions != right:
-                remedy = ["--only-lambdas", "--conventions", right]
-                assert " ".join(remedy) in said
-                assert "conventions" not in cli(target, "restore", *remedy, tmp_path / file).stderr
-            assert results(target, *names) == original
-
-
-def test_a_restore_keeps_the_conventions_that_a_backup_names(tmp_path):
-    with Cluster(nodes=1) as source, Empty(nodes=1) as target:
-        install(source, "score")
-        cli(source, "backup", tmp_path)
-        assert "level-6 or level-5" in target.cli("restore", "--conventions", "5", tmp_path, status=range(1, 256)).stderr
-        cli(target, "restore", "--conventions", "level-5", tmp_path)
-        assert results(target, "score") == [LEVEL_6]
-
-
-def test_upgraded_nodes_keep_the_conventions_while_the_cluster_is_at_level_5(released_5):
-    cluster = Mixed(nodes_from=released_5)
-    cluster.nodes[1].command[0] = str(BUILD / "sluiced")
-    cluster.nodes[1].env = {"SLUICE_LABELS": "release=new"}
-    with cluster:
-        cluster.wait_level(5)
-        cluster.wait_for(lambda: any(node["labels"] for node in cluster.status()["nodes"]), PATIENCE_S, "no node has a label")
-        install(cluster, "early", selector="release=new")
-        assert results(cluster, "early") == [LEVEL_5]
-        for node in 2, 3:
-            cluster.replace(node, BUILD / "sluiced", LEVEL)
-        cluster.wait_level(LEVEL)
-        cluster.replace(1, BUILD / "sluiced", LEVEL)
-        assert results(cluster, "early") == [LEVEL_5]
-
-
-def test_an_upload_chooses_the_conventions_and_other_code_gets_the_current_ones(tmp_path):
+@pytest.mark.deep
+def test_only_an_upload_ends_the_failures(tmp_path):
     with Cluster(nodes=1) as cluster:
-        install(cluster, "score", conventions="level-5")
-        assert results(cluster, "score") == [LEVEL_5]
-        assert "conventions level-5\n" in cli(cluster, "lambda", "get", "score", "--summary").stdout
-        response = upload_lambda(cluster, "score", SCORE + "# edited", config={"into": "score"}, **OPTIONS)
-        assert response.json["reset"] == {"conventions": "level-5"}
-        assert results(cluster, "score") == [LEVEL_6]
-        cli(cluster, "lambda", "rollback", "score")
-        assert results(cluster, "score") == [LEVEL_5]
+        names = deploy(cluster, conventions="level-5")  # as a restore does
+        cli(cluster, "lambda", "set", "plain", "--retry-ms", "10")
+        assert_outdated(cluster, *names)
+        assert "upload it again" in cli(cluster, "lambda", "get", "plain", "--summary").stdout
+        (tmp_path / "plain.py").write_text(SCORE)
+        local = cli(cluster, "lambda", "run", tmp_path / "plain.py", send(cluster, b"number"), "--python", sys.executable, status=1)
+        assert "upload it again" in local.stdout + local.stderr
 
-        (tmp_path / "score.py").write_text(SCORE)
-        shown = cli(cluster, "lambda", "run", tmp_path / "score.py", f"in/{next(numbers) - 1}", "--python", sys.executable).stdout
-        assert f"octet-stream  object_time={LEVEL_5[1]}" in shown
-        cli(cluster, "lambda", "put", tmp_path / "score.py", "--config", '{"into": "score"}', "--load-timeout-ms", "60000", "--conventions", "level-6")
-        assert results(cluster, "score") == [LEVEL_6]
-        cli(cluster, "lambda", "rollback", "score")
-        cli(cluster, "lambda", "rollback", "score")
-        assert results(cluster, "score") == [LEVEL_6]
+        assert "stores NumPy numbers as JSON" in cli(cluster, "lambda", "put", tmp_path / "plain.py").stderr
+        assert "conventions" not in lambda_status(cluster, "plain")
+        install_lambda(cluster, "image", SCORE, enabled=False)
+        put_graph(cluster)
+        assert_current(cluster, *names)
+        assert "warning" not in upload_lambda(cluster, "plain", SCORE + "# edited").json
+
+
+SITE = """
+lambdas:
+  plain: {{file: plain.py, config: {{into: plain}}, load_timeout_ms: 60000{more}}}
+  image: {{file: plain.py, load_timeout_ms: 60000{more}}}
+graphs:
+  graph:
+    vertices: [{{name: stage, prefix: in/, lambda: image, config: {{into: stage}}}}]
+"""
+
+
+@pytest.mark.deep
+def test_a_site_file_uploads_an_outdated_lambda_only_with_a_change(tmp_path):
+    def apply(more="", **options):
+        (tmp_path / "site.yaml").write_text(SITE.format(more=more))
+        return cli(cluster, "apply", tmp_path / "site.yaml", **options).stderr
+
+    def marks():
+        return [lambda_status(cluster, name).get("conventions") for name in ("plain", "graph.stage")]
+
+    (tmp_path / "plain.py").write_text(SCORE)
+    with Cluster(nodes=1) as cluster:
+        deploy(cluster, conventions="level-5")
+        apply()
+        assert marks() == ["level-5"] * 2
+        assert "level-5 is no longer supported" in apply(", conventions: level-5", status=1)
+        assert "stores NumPy numbers as JSON" in apply(", retry_ms: 10")
+        assert marks() == [None] * 2
+        apply(", retry_ms: 10, conventions: level-6")
+        assert_current(cluster, "plain", "stage")
+
+
+def test_the_cli_takes_only_the_conventions_that_every_lambda_has(tmp_path):
+    (tmp_path / "score.py").write_text(SCORE)
+    with Cluster(nodes=1) as cluster:
+        words = "lambda", "put", tmp_path / "score.py", "--load-timeout-ms", "60000", "--conventions"
+        assert "level-5 is no longer supported" in cli(cluster, *words, "level-5", status=range(1, 256)).stderr
+        assert "warning" not in cli(cluster, *words, "level-6").stderr
+        assert "conventions" not in cli(cluster, "lambda", "put", "--help").stdout
