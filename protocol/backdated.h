@@ -39,8 +39,7 @@ bool labels_restated(const char *labels, size_t size, uint64_t event_time);
 /* Valid labels without those two and those of corrections.h, so that a write which passes labels on is an ordinary
  * one. Updates `*size`, and returns `labels` or the text of `scratch`. */
 const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labels *scratch);
-/* The labels with only this one of them, which is empty for the value 0. False: they are invalid.
- * Before a write, check the result with labels_suit_level. */
+/* The labels with only this one of them, which is empty for the value 0. False: they are invalid. */
 bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct stored_labels *out);
 /* The same with any value. */
 bool labels_mark_text(const char *labels, size_t size, const char *name, const char *value, struct stored_labels *out);

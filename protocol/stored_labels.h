@@ -1,13 +1,11 @@
-/* A version's labels together with its marks: the labels of backdated.h and corrections.h. From FREE_MARKS_LEVEL on,
- * marks do not count toward a version's limits, so this text can be longer than a struct sluice_labels.
+/* A version's labels together with its marks: the labels of backdated.h and corrections.h. Marks do
+ * not count toward a version's limits, so this text can be longer than a struct sluice_labels.
  * See docs/design/imports.md. */
 #ifndef PROTOCOL_STORED_LABELS_H
 #define PROTOCOL_STORED_LABELS_H
 
 #include "api/sluice_labels.h"
 
-#define FREE_MARKS_LEVEL       7U
-#define FREE_MARKS_LEVEL_ERROR "these labels leave no room for Sluice's own below cluster level 7"
 #define STORED_LABELS_MAX      (SLUICE_LABELS_MAX + 7U)       /* with the source time and each mark */
 #define STORED_LABELS_TEXT_MAX (SLUICE_LABELS_TEXT_MAX + 64U) /* enough for any marks that a version has at once */
 
@@ -27,11 +25,6 @@ const char *stored_labels_read(const char *text, size_t size, struct stored_labe
 
 /* Is a valid text within a version's limits even if its marks count? */
 bool labels_fit_with_marks(const char *text, size_t size);
-/* Can a cluster of this level store a valid text? */
-static inline bool labels_suit_level(const char *text, size_t size, uint32_t level)
-{
-    return level >= FREE_MARKS_LEVEL || labels_fit_with_marks(text, size);
-}
 /* What is left of a valid text if its marks count. Marks give way to other labels, except for SUPERSEDED_LABEL. */
 void stored_labels_trim(const char *text, size_t size, struct sluice_labels *out);
 

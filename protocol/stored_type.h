@@ -4,8 +4,8 @@
  *
  * Each part starts with a NUL, and is recognized from the end of the field. The labels are a canonical text of
  * stored_labels.h, so they end with a newline and contain no NUL. Where they would be as long as a trace context,
- * a newline precedes them. Labels do not count toward the 255 bytes of the other parts. Frozen, from
- * WIRE_LABELS_LEVEL on. In a result that is restored or being backed up, a hidden line can precede the labels or take
+ * a newline precedes them. Labels do not count toward the 255 bytes of the other parts. Frozen.
+ * In a result that is restored or being backed up, a hidden line can precede the labels or take
  * their place (lambda/result_origin.h). */
 #ifndef PROTOCOL_STORED_TYPE_H
 #define PROTOCOL_STORED_TYPE_H
@@ -13,8 +13,6 @@
 #include "protocol/large.h"
 #include "protocol/stored_labels.h"
 #include "protocol/wire.h"
-
-#define STORED_TYPE_LEVEL_ERROR "labels need cluster level 4; finish upgrading the nodes"
 
 /* The request flags with which a client takes all parts. */
 #define STORED_TYPE_ALL_PARTS (WIRE_FLAG_TRACES | WIRE_FLAG_LABELS | WIRE_FLAG_ALL_MARKS)

@@ -210,7 +210,6 @@ _Static_assert(sizeof(struct wire_command) == 64, "frozen layout");
  * keeps traces, and nothing is longer where there is none. The first byte of a trace is a zero, which no type has. From
  * this level of the cluster on, since older releases would take all of it for the type. */
 #define WIRE_TRACES_LEVEL 3u
-#define WIRE_LABELS_LEVEL 4u /* the same for labels: see stored_type.h */
 _Static_assert(sizeof(struct sluice_trace) == 26 && offsetof(struct sluice_trace, version) == 0, "frozen layout");
 /* NULL: there is none. */
 static inline const struct sluice_trace *wire_trace(const char *type, size_t size)

@@ -78,7 +78,7 @@ static bool add_outputs(json_t *version, const struct map_lambda *lambda)
            (missed == 0 || json_object_set_new(version, STAGES_MISSED, time_json(missed)) == 0);
 }
 
-static json_t *version_json(const struct map *map, const struct map_lambda *lambda, json_t *canary)
+static json_t *version_json(const struct map_lambda *lambda, json_t *canary)
 {
     json_t *version =
         json_pack("{s:s, s:I, s:s, s:s, s:s, s:s, s:s, s:b, s:b, s:I, s:s*, s:s*, s:o*}", "name", lambda->name,
@@ -105,15 +105,15 @@ static bool add_serving(json_t *version, const struct map *map, const struct map
 {
     struct map_lambda serving;
     const bool good = !takeover_read(map, lambda, &serving) ||
-                      json_object_set_new(version, TAKEOVER_SERVING, version_json(map, &serving, NULL)) == 0;
+                      json_object_set_new(version, TAKEOVER_SERVING, version_json(&serving, NULL)) == 0;
     map_lambda_clear(&serving);
     return good;
 }
 
 static json_t *lambda_json(const struct map *map, const struct map_lambda *lambda)
 {
-    json_t *canary = lambda->canary == NULL ? NULL : version_json(map, lambda->canary, NULL);
-    json_auto_t *version = canary == NULL && lambda->canary != NULL ? NULL : version_json(map, lambda, canary);
+    json_t *canary = lambda->canary == NULL ? NULL : version_json(lambda->canary, NULL);
+    json_auto_t *version = canary == NULL && lambda->canary != NULL ? NULL : version_json(lambda, canary);
     return version != NULL && add_serving(version, map, lambda) ? json_incref(version) : NULL;
 }
 

@@ -1,4 +1,4 @@
-/* The cut that a run read. Its evidence says which one that was. For a result from below EVIDENCE_LEVEL, the effect
+/* The cut that a run read. Its evidence says which one that was. For a result from before 0.7.0, the effect
  * itself often rules out the origin's cut; otherwise only a lambda with a single upload leaves no doubt. */
 #include <stdio.h>
 #include <stdlib.h>

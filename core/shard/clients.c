@@ -17,7 +17,7 @@
 
 static void serve_outbox(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
 {
-    uint64_t wanted[2] = {0}; /* a revision, and from RUN_CHAIN_LEVEL on perhaps an event */
+    uint64_t wanted[2] = {0}; /* a revision, and perhaps an event */
     if ((header->body_size != sizeof(wanted[0]) && header->body_size != sizeof(wanted)) ||
         (header->flags & WIRE_FLAG_ADMIN) == 0) {
         serve__text(self->host, link, header, SLUICE_INVALID, "a request for an outbox is a revision, and needs admin");

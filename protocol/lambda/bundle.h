@@ -11,7 +11,6 @@
 
 #include "protocol/lambda/wheels.h"
 
-#define BUNDLE_LEVEL              4u
 #define BUNDLE_MANIFEST           "sluice.json"
 #define BUNDLE_LOCK               "sluice.lock"
 #define BUNDLE_LOCK_FORMAT        1

@@ -31,7 +31,6 @@ uint64_t call_origin_id(const struct run_place *place);
 
 /* An ID in that request may have CALL_CALLER_GONE set: the call's write was a trigger event, and
  * nobody waits for its result any more. Lambdas with LAMBDA_LATE_CALLS_DROP then drop its trigger events. */
-#define CALL_GONE_LEVEL  7U
 #define CALL_CALLER_GONE UINT64_C(1)
 enum lambda_late_calls { LAMBDA_LATE_CALLS_RUN, LAMBDA_LATE_CALLS_DROP };
 

@@ -12,7 +12,6 @@
 
 #include "protocol/wire.h"
 
-#define EVIDENCE_LEVEL        7U
 #define EVIDENCE_BYTES_MAX    1024U
 #define EVIDENCE_BYTES_MIN    256U /* the least limit, within which every head fits */
 #define EVIDENCE_TEXT_BYTES   80U  /* the most of a name or a timer */

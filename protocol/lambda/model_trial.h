@@ -5,7 +5,6 @@
 #include "protocol/large.h"
 #include "protocol/wire.h"
 
-#define MODEL_TRIAL_LEVEL    7U
 #define MODEL_TRIAL_LEASE_MS 10000U /* a node forgets a candidate that has not been announced for so long */
 
 /* Client to every node. Body: a struct model_trial. Reply: an empty JSON object. */

@@ -18,9 +18,8 @@
 #define BACKFILL_ENDS_MAX 32768U
 
 /* In every shard: a struct parked_origin for each parked event of the backup. */
-#define PARKED_ORIGINS_KEY   RESUME_PREFIX "+parked/0"
-#define PARKED_ORIGINS_LEVEL 7U
-#define PARKED_ORIGINS_MAX   65536U
+#define PARKED_ORIGINS_KEY RESUME_PREFIX "+parked/0"
+#define PARKED_ORIGINS_MAX 65536U
 struct parked_origin {
     uint64_t time;   /* of the origin */
     uint64_t parked; /* results that were committed after this belong to later events */

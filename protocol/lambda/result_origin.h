@@ -13,7 +13,6 @@
 
 #include "protocol/stored_type.h"
 
-#define RESULT_ORIGIN_LEVEL          7U
 #define RESULT_ORIGIN_LABEL          "sluice/result-origin"
 #define RESULT_ORIGIN_TEXT_BYTES     34U
 #define RESULT_ORIGIN_LINE_MARK      '\1'

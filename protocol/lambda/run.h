@@ -17,7 +17,6 @@
 
 #define RUN_LEVEL           4u
 #define RUN_LEDGER_LEVEL    5u /* see WIRE_RUN_LEDGER */
-#define RUN_CHAIN_LEVEL     7u /* see WIRE_RUN_CHAINED */
 #define RUN_COMMAND_VERSION 2u
 #define RUN_CHECKS_MAX      256u
 #define RUN_TARGETS_MAX     8192u /* shards that one feed has ever committed in */
@@ -81,7 +80,6 @@ struct run_origin {
 };
 _Static_assert(sizeof(struct run_origin) == 32, "frozen layout");
 /* The *marks* are the high bits of cycle_hops, which later stages inherit. See precedence.h. */
-#define RUN_MARKS_LEVEL 7u
 /* The event may be older than that of a key's current result. At level 6, only a background backfill sets it. */
 #define RUN_ORIGIN_BACKGROUND 0x80000000u
 #define RUN_ORIGIN_AMENDS     0x40000000u /* the results are never late */

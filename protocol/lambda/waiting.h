@@ -10,8 +10,6 @@
 #include <stdint.h>
 #include <string.h>
 
-#define WAITING_LEVEL 6U
-
 /* A JSON request to a shard's leader; it needs admin. By its member `ask`, the response has:
  *
  *   ledger   `marks` for what the ledgers and outboxes hold now, the shard's `epoch`, and its `next` revision.

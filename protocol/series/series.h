@@ -6,8 +6,6 @@
 #include "api/sluice_series.h"
 #include "protocol/series/counter.h"
 
-#define SERIES_LEVEL 5U
-
 /* The client returns it with the next request. Nodes therefore keep no state, and a sum does not depend on where the
  * slices end. All zero at first. */
 struct series_position {
@@ -27,7 +25,6 @@ _Static_assert(sizeof(struct series_position) == 104, "frozen layout");
  * have no index, so the scan goes by commit timestamp. Behind the range it visits only the next SERIES_LATE_REACH
  * versions, which is where an outage's backlog lies, and the key's newest SERIES_LATE_REACH. */
 #define SERIES_LATE       0x200U
-#define SERIES_LATE_LEVEL 7U
 #define SERIES_LATE_REACH 5000U
 
 struct series_request {
@@ -38,8 +35,6 @@ struct series_request {
     char member[SLUICE_MEMBER_BYTES_MAX + 1];
 };
 _Static_assert(sizeof(struct series_request) == 392, "frozen layout");
-
-#define SERIES_TAIL_LEVEL 6U
 
 /* An increase starts at the last number before the range. The search for it waits for a number in the range, because it
  * would read the whole history of a key that has none. A scan also searches AHEAD for the number
@@ -58,7 +53,6 @@ struct series_tail {
 };
 _Static_assert(sizeof(struct series_tail) == 56, "frozen layout");
 
-#define SERIES_COUNTER_LEVEL 7U
 #define SERIES_COUNTER_REACH 5000U /* versions that a search visits before the last number, or after it */
 
 /* The step that the last number's tally belongs to. */

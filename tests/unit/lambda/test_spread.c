@@ -467,19 +467,21 @@ Test(spread, a_node_runs_for_others_what_it_has_in_service_and_has_room_for)
     atomic_store(&test.far_halts, true);
     char key[32];
     enum sluice_status status = SLUICE_OK;
-    for (unsigned i = 0; i < 3; i++) {
+    const unsigned taken = 12;
+    for (unsigned i = 0; i < taken; i++) {
         snprintf(key, sizeof(key), "in/%u", i);
         cr_assert_eq(run_far(1, 1, key, &test.letters[i]), SLUICE_OK);
     }
     const struct wire_run_terms choice = {.caller = 1, .flags = RUN_TERMS_MOVE, .alternative = {.slots = 2}};
-    cr_assert_eq(run_far_with(&choice, 1, 1, "in/3", &test.letters[3]), SLUICE_OK);
-    EVENTUALLY(answered(&test.letters[3], &status), "it is refused");
+    cr_assert_eq(run_far_with(&choice, 1, 1, "in/moved", &test.letters[taken]), SLUICE_OK);
+    EVENTUALLY(answered(&test.letters[taken], &status), "it is refused");
     cr_assert_eq(status, SLUICE_BUSY, "its key lives on an idle node");
     /* Two runs that do not return keep the lambda from further ones; who asked is told all the same. */
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; i < taken; i++) {
         EVENTUALLY(answered(&test.letters[i], &status), "number %u is answered", i);
-        cr_assert_eq(status, i < 2 ? SLUICE_UNPROCESSABLE : SLUICE_BUSY);
+        cr_assert(i >= 2 || status == SLUICE_UNPROCESSABLE);
     }
+    cr_assert_eq(status, SLUICE_BUSY, "the last one has waited too long for its turn");
     atomic_store(&test.far_halts, false);
     end();
 }

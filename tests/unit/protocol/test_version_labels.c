@@ -177,8 +177,8 @@ Test(version_labels, full_ones_have_room_for_marks_that_other_clients_do_not_get
         cr_assert(labels_add_name(&marked, SUPERSEDED_LABEL));
         cr_assert(labels_mark(own.text, own.size, BACKDATED_LABEL, 0, &marked));
         cr_assert(labels_add_name(&marked, REINSTATED_LABEL));
-        cr_assert(labels_suit_level(own.text, own.size, BACKDATED_LEVEL));
-        cr_assert_not(labels_suit_level(marked.text, marked.size, BACKDATED_LEVEL));
+        cr_assert(labels_fit_with_marks(own.text, own.size));
+        cr_assert_not(labels_fit_with_marks(marked.text, marked.size));
         struct stored_type shown = shown_to(WIRE_FLAG_LABELS, &marked, field, scratch);
         cr_assert(shown.labels_size == own.size && memcmp(shown.labels, own.text, own.size) == 0);
 
