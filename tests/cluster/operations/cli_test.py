@@ -348,10 +348,10 @@ def test_ls_follows_cursors_merges_folders_and_stops_at_its_limit():
     with Server(*pages) as server:
         assert check(server.sluice("ls", "/x y", "--delimiter", "/"), 0).stdout.decode().split() == ["a", "b/", "c", "d"]
         assert server.requests[0][1] == "/v1/objects?prefix=x%20y&delimiter=%2F&limit=1000&gaps=true"
-        assert server.requests[1][1] == "/v1/objects?prefix=x%20y&delimiter=%2F&limit=1000&cursor=p%2B2%2F%3D"
+        assert server.requests[1][1] == "/v1/objects?prefix=x%20y&delimiter=%2F&limit=1000&cursor=p%2B2%2F%3D&gaps=true"
     with Server(*pages) as server:
         check(server.sluice("ls", "--limit", "3", "-l"), 0, "1  2.0 KiB  text/plain  2026-11-23T02:40:00Z  a\n-  -        -           -                     b/")
-        assert len(server.requests) == 1 and server.requests[0][1] == "/v1/objects?limit=3"
+        assert len(server.requests) == 1 and server.requests[0][1] == "/v1/objects?limit=3&gaps=true"
     with Server(*pages) as server:
         lines = [json.loads(line) for line in check(server.sluice("ls", "--json"), 0).stdout.splitlines()]
         assert [line.get("key", line.get("prefix")) for line in lines] == ["a", "b/", "c", "d"]
