@@ -8,6 +8,7 @@ from harness import BUILD, Empty, Http, Process, free_ports
 from mixed import LEVEL, NODE_FORMAT, Mixed, Released, upgrade
 from released_data import dump, ok, populate
 from released_site import ReleasedSite
+from token_tools import secured
 
 
 @pytest.mark.parametrize("nodes, stop", [(1, signal.SIGTERM), (1, signal.SIGKILL), pytest.param(3, signal.SIGKILL, marks=pytest.mark.long)],
@@ -73,9 +74,9 @@ def test_a_chain_of_backups_is_restored_and_continues_across_the_upgrade(release
         ok(source.http().call("DELETE", "/v1/objects/again"))
         source.cli("backup", "--since", chain, *tokens, chain, "--timeout=30")
         site.objects = dump(source)
-        with Empty(nodes=1) as target:
+        with Empty(nodes=1) as target, secured(target) as gateway:
             target.cli("backup", "--verify", chain, "--timeout=30")
-            target.cli("restore", chain, "--timeout=30")
+            gateway.root.cli("restore", chain, "--timeout=30")
             site.check_objects_and_pools(target)
             if release.level >= 4:  # earlier backups have no lambdas
                 site.check_counter(target, keeps_waiting_events=release.level >= 6)
