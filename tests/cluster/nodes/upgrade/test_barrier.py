@@ -137,3 +137,17 @@ def test_nodes_of_0_7_0_join_and_restart_during_a_rolling_upgrade(released_7):
         cluster.replace(4, BUILD / "sluiced", LEVEL)
         cluster.wait_level(LEVEL)
         wait_for_value(cluster)
+
+
+def test_a_cluster_whose_last_member_never_started_is_completed_by_an_empty_node(released_7):
+    cluster = Released(released_7, nodes=3)
+    with contextlib.ExitStack() as stack:
+        stack.push(cluster)
+        for process in cluster.gateway, cluster.nodes[1], cluster.nodes[2]:
+            process.start()
+        cluster.wait_ready(60)
+        assert cluster.http().put("farm/cow", b"moo").status == 201
+        start_upgraded(cluster, 1, 2)
+        assert "an empty data directory" in cluster.http().get("farm/cow").json["detail"]
+        cluster.nodes[3].start()
+        wait_for_value(cluster)
