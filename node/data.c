@@ -394,6 +394,9 @@ enum sluice_status data__open(struct node *self, char *error, size_t error_size)
     if (status == SLUICE_OK && (empty || self->identity.abandoned))
         status = begin_empty(self, error, error_size);
     if (status == SLUICE_OK) {
+        /* Before the database and the WAL change their formats, so that an old release refuses the directory. */
+        if (self->identity.format < release_formats_at(0)->node)
+            self->identity.format = release_formats_at(0)->node;
         self->identity.incarnation++;
         if (self->identity.rebuild)
             self->identity.life = self->identity.incarnation;

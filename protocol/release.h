@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 /* What is on disk, and from which level of the cluster on it is written so: until all nodes understand a format, each
- * of them can go back to the release before. */
+ * of them can go back to the release before. A node writes no format below the first row, but reads them all. */
 struct release_formats {
     uint32_t level;
     uint32_t node;  /* node.json */

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/release.h"
 #include "tests/sim/sim.h"
 
 /* ---- A list of records: what a crash leaves is what was written, and some first part of what was being written ----
@@ -354,7 +353,7 @@ void sim_disk_open(struct sim_node *node)
              sim_may_lie(node) && sim_values_rot(disk))
         lie(node, SIM_FLIPPED);
     const struct wal_options options = {.device = sim_device(disk),
-                                        .slice_bytes = SLICE_BYTES,
+                                        .slice_bytes = sim.seed % 2 == 1 ? SLICE_BYTES : UINT32_MAX,
                                         .values = sim_values_open(disk),
                                         .stored = sim_values_stored,
                                         .damaged = disk->lied ? found : NULL,
@@ -363,8 +362,6 @@ void sim_disk_open(struct sim_node *node)
     disk->tickets = 0;
     if (wal_open(&options, replay, node, &disk->wal, error, sizeof(error)) != SLUICE_OK)
         sim_fail("node %u cannot open its log: %s", node->id, error);
-    if (slices(disk))
-        wal_use_format(disk->wal, release_formats_latest()->log);
     sim_disk_opened(node);
     if (node->rebuild) {
         node->life = node->incarnation;

@@ -1,4 +1,4 @@
-/* The real value files under the real log, in most of the runs that write its latest format. The simulated store keeps
+/* The real value files under the real log, in most of the runs that write slices. The simulated store keeps
  * its own copies, so only the log's pins keep a value. */
 #include <errno.h>
 

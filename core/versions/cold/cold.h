@@ -57,7 +57,7 @@
  *                                                 revisions out
  *  'Q' lap BE64, group LE32, version LE64, key  → nothing: a copy has expired values: upkeep/renew.c (from format 6)
  *  'N' digest LE32, size LE32                   → where such a value may be: values/hints.c (from format 5)
- *  'Y'                                          → how far older data is converted: upkeep/convert.c (from format 6)
+ *  'Y'                                          → how far older data is converted: conversion/convert.c (from format 6)
  *  'V'                                          → struct cold_stamp */
 /* clang-format on */
 
@@ -85,11 +85,7 @@ struct cold_stamp {
     uint32_t format; /* of all that stands here: the latest one that anything was written in */
 };
 _Static_assert(sizeof(struct cold_stamp) == 8, "frozen layout");
-#define COLD_FORMAT         release_formats_latest()->store /* that this release reads */
-#define COLD_FORMAT_PIECES  3u                              /* from here on there may be some */
-#define COLD_FORMAT_VALUES  4u                              /* from here on there may be value files */
-#define COLD_FORMAT_PACKED  5u                              /* from here on there may be pages and blocks */
-#define COLD_FORMAT_TRIMMED 6u /* from here on there may be trimmed entries, bundles and longer entries in blocks */
+#define COLD_FORMAT release_formats_latest()->store /* that this release reads */
 
 struct cold_state {
     uint32_t crc; /* CRC32C of what follows, and of the group */
@@ -155,9 +151,8 @@ struct cold {
     struct records *records;      /* … the record cache */
     struct key_filter *filter;
     struct span_cache *blocks;
-    uint32_t format;                   /* that the store says it has */
-    const atomic_uint *current_format; /* the same for copies of this struct; the store's */
-    bool frozen;                       /* `point` reads a snapshot */
+    uint32_t format; /* that the store says it has */
+    bool frozen;     /* `point` reads a snapshot */
     /* A shard's own copy of this struct says what its reads may see. */
     uint64_t until;  /* records of later revisions belong to a snapshot that is not whole: they are not there */
     uint64_t gaps;   /* up to here revisions may be missing, beyond it none is */
@@ -168,16 +163,6 @@ struct cold {
     struct fetches *fetches;
     uint64_t part_offset, part_size; /* 0: the whole */
 };
-
-static inline bool cold__packs(const struct cold *self)
-{
-    return atomic_load(self->current_format) >= COLD_FORMAT_PACKED;
-}
-
-static inline bool cold__trims(const struct cold *self)
-{
-    return atomic_load(self->current_format) >= COLD_FORMAT_TRIMMED;
-}
 
 /* `paused`: without automatic compactions. */
 enum sluice_status cold_open(struct cold *self, const struct store_options *options, bool paused, char *error,
@@ -221,9 +206,9 @@ static inline enum cold_clock_kind cold__clock_of(uint32_t flags)
         return COLD_CLOCK_SINGLE;
     return version_is_delayed(flags) ? COLD_CLOCK_DELAYED : COLD_CLOCK_LATE;
 }
-static inline bool cold__has_place(const struct cold *self, uint32_t flags)
+static inline bool cold__has_place(uint32_t flags)
 {
-    return version_is_clocked(flags) || ((flags & VERSION_LATE) != 0 && cold__trims(self));
+    return version_is_clocked(flags) || (flags & VERSION_LATE) != 0;
 }
 size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, enum cold_clock_kind kind, uint64_t object_time,
                        uint64_t version);

@@ -133,7 +133,7 @@ enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, stru
     cursor_init(&walk->cursor, self, group, forward ? self->walk : self->point);
     open_range(walk, &walk->singles, delayed ? COLD_CLOCK_DELAYED : COLD_CLOCK_SINGLE);
     walk->single = place_at(&walk->singles, &reach);
-    if (!delayed && cold__packs(self))
+    if (!delayed)
         open_range(walk, &walk->runs, COLD_CLOCK_RUNS);
     if (enter_run(walk))
         next_in_runs(walk);
@@ -176,7 +176,7 @@ enum sluice_status cold_clock_version(struct cold_clock *self, uint64_t version,
 /* If this fails, the caller's own lookup of the version meets the error. */
 static void follow_single(struct cold_clock *self)
 {
-    if (++self->singles_passed == LONG_WALK && cold__packs(self->cold)) {
+    if (++self->singles_passed == LONG_WALK) {
         self->late = memory__allocate_zeroed(1, sizeof(*self->late));
         if (self->late != NULL)
             cursor_init(self->late, self->cold, self->cursor.group, self->cold->point);

@@ -198,7 +198,7 @@ static enum sluice_status check_stamp(struct cold *self, char *error, size_t err
     }
     self->format = stamp.format;
     if (stamp.format <= COLD_FORMAT)
-        return SLUICE_OK;
+        return cold_use_format(self, release_formats_at(0)->store);
     snprintf(error, error_size,
              "the local database has format %u, this release reads %u; use the release that wrote it", stamp.format,
              COLD_FORMAT);

@@ -234,7 +234,7 @@ enum sluice_status cold_entry(const struct cold *self, uint32_t group, uint64_t 
     if (status != SLUICE_NOT_FOUND)
         return status;
     status = record_entry(self, group, revision, out);
-    if (status != SLUICE_CORRUPT || self->frozen || !cold__trims(self))
+    if (status != SLUICE_CORRUPT || self->frozen)
         return status;
     /* The index thread may have trimmed the entry between the reads of its header and its body. */
     cold__freeze(self, &frozen);
@@ -354,12 +354,12 @@ enum sluice_status cold__copied_version(struct slice key, uint64_t number, const
 }
 
 /* The record may be from the cache, and older than the page's copy. For a value in a batch, that is worth a look. */
-static bool may_be_in_page(const struct cold *self, const struct cold_record *record)
+static bool may_be_in_page(const struct cold_record *record)
 {
     if (record->format == COLD_RECORD_INLINE || record->format == COLD_RECORD_COPIED)
         return true;
-    return (record->format == 0 && cold__packs(self) && page_inlines(record)) ||
-           (record->operation > 0 && record->value_size <= PAGE_COPY_BYTES_MAX && cold__trims(self));
+    return (record->format == 0 && page_inlines(record)) ||
+           (record->operation > 0 && record->value_size <= PAGE_COPY_BYTES_MAX);
 }
 
 /* Without the value from the record alone, with it from the page or the entry. */
@@ -371,7 +371,7 @@ enum sluice_status cold__version_by(struct cursor *cursor, struct slice key, uin
     /* Retention can delete a tombstone's entry at any time, and the record says all that there is to say. */
     if (!with_value || ((record->flags & VERSION_TOMBSTONE) != 0 && record->value_size == 0))
         return cold__copied_version(key, number, record, type, with_value ? "" : NULL, out);
-    const bool in_page = may_be_in_page(self, record);
+    const bool in_page = may_be_in_page(record);
     const struct page_row *row = in_page && cursor_find(cursor, key, number) == SLUICE_OK ? cursor_row(cursor) : NULL;
     if (row != NULL && !cursor_load_row(cursor, row))
         return SLUICE_AGAIN;
@@ -392,24 +392,6 @@ enum sluice_status cold__version(const struct cold *self, uint32_t group, struct
     return status;
 }
 
-/* Without pages, a version's record has a known key, which spares the search in each sorted run. */
-static enum sluice_status read_record(const struct cold *self, uint32_t group, struct slice name,
-                                      struct cold_found *out)
-{
-    const char *type;
-    rocksdb_pinnableslice_t *found;
-    enum sluice_status status = get(self, name.data, name.size, &found);
-    if (status != SLUICE_OK || found == NULL)
-        return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
-    size_t size;
-    const char *value = rocksdb_pinnableslice_value(found, &size);
-    status = cold__record_read(name.data, name.size, value, size, &out->record, &type);
-    if (status == SLUICE_OK)
-        memcpy(out->type, type, out->record.type_size);
-    rocksdb_pinnableslice_destroy(found);
-    return status == SLUICE_OK ? status : damaged(group, "the index record of version", out->number);
-}
-
 static enum sluice_status read_row(struct cursor *cursor, struct slice key, struct cold_found *out)
 {
     enum sluice_status status = cursor_find(cursor, key, out->number);
@@ -428,7 +410,7 @@ enum sluice_status cold__find_by(struct cursor *cursor, struct slice key, uint64
     const struct slice name = {bytes, cold__index_key(bytes, cursor->group, key, version)};
     out->number = version;
     if (!records_get(self->records, name, out))
-        status = cold__packs(self) ? read_row(cursor, key, out) : read_record(self, cursor->group, name, out);
+        status = read_row(cursor, key, out);
     return status == SLUICE_OK && out->record.revision > self->until ? SLUICE_NOT_FOUND : status;
 }
 

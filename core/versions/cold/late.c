@@ -7,7 +7,6 @@
 #include "core/versions/cold/store__.h"
 
 #define RECORDS_PER_STEP 256u
-#define PAGES_PER_STEP   64u
 
 enum sluice_status late_search_step(struct late_search *self, const struct cold *cold, uint32_t group, struct slice key,
                                     const struct versions_timeline *span, void (*visit)(void *arg, uint64_t number),
@@ -38,41 +37,4 @@ enum sluice_status late_search_step(struct late_search *self, const struct cold 
     if (status == SLUICE_OK)
         *self = next;
     return status;
-}
-
-static void index_page(struct store *store, const struct cursor *cursor)
-{
-    cold_key name;
-    for (uint32_t i = 0; i < cursor->page.count; i++) {
-        const struct cold_record *record = &cursor->page.rows[i].record;
-        if (cold__clock_of(record->flags) != COLD_CLOCK_LATE)
-            continue;
-        const size_t size = cold__clock_key(name, cursor->group, cursor->key, COLD_CLOCK_LATE, record->object_time,
-                                            cursor->page.first + i);
-        rocksdb_writebatch_put(store->batch, (const char *)name, size, "", 0);
-    }
-}
-
-enum sluice_status late_pass_step(struct late_pass *self, struct store *store)
-{
-    struct cursor cursor;
-    ASSERT(cold__trims(&store->cold));
-    if (self->size == 0)
-        self->size = cold__head(self->name, 'I', 0);
-    cursor_init(&cursor, &store->cold, 0, store->cold.walk);
-    cursor_seek_name(&cursor, self->name, self->size);
-    for (uint32_t pages = 0;
-         (cursor.valid || cursor_next_group(&cursor)) && cursor.page_status == SLUICE_OK && pages < PAGES_PER_STEP;
-         pages++) {
-        index_page(store, &cursor);
-        cursor_next_page(&cursor);
-    }
-    enum sluice_status status = cursor.valid ? cursor.page_status : cursor_status(&cursor);
-    /* By the page's newest version, which still finds all of its rows after it has been split or merged. */
-    if (cursor.valid)
-        self->size = cold__index_key(self->name, cursor.group, cursor.key, cursor.number);
-    else if (status == SLUICE_OK)
-        status = SLUICE_NOT_FOUND;
-    cursor_deinit(&cursor);
-    return store__write_upkeep(store, "indexing late versions") ? status : SLUICE_IO;
 }

@@ -1,4 +1,4 @@
-/* From COLD_FORMAT_TRIMMED, late versions have an index by event time too. Reads by event time ignore it. It lets an
+/* Late versions have an index by event time too. Reads by event time ignore it. It lets an
  * index walk with bounds skip the rest of a key's history. Private to core/versions. */
 #ifndef VERSIONS_COLD_LATE_H
 #define VERSIONS_COLD_LATE_H
@@ -15,14 +15,5 @@ struct late_search {
 enum sluice_status late_search_step(struct late_search *self, const struct cold *cold, uint32_t group, struct slice key,
                                     const struct versions_timeline *span, void (*visit)(void *arg, uint64_t number),
                                     void *arg) SLUICE_MUST_CHECK;
-
-/* The next page of a pass over the whole store. All zero at first. */
-struct late_pass {
-    cold_key name;
-    size_t size;
-};
-/* Indexes the late versions of some pages, which an earlier format has left out. For the index thread; writes the
- * batch. NOT_FOUND: the pass is complete. */
-enum sluice_status late_pass_step(struct late_pass *self, struct store *store) SLUICE_MUST_CHECK;
 
 #endif

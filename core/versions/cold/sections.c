@@ -33,8 +33,7 @@ static enum sluice_status read_directory(const struct cold *cold, uint32_t group
                                          struct directory *out)
 {
     struct cold_piece piece;
-    const enum sluice_status status =
-        cold__trims(cold) ? cold__piece_open(cold, group, revision, DIRECTORY_PIECE, &piece) : SLUICE_NOT_FOUND;
+    const enum sluice_status status = cold__piece_open(cold, group, revision, DIRECTORY_PIECE, &piece);
     if (status != SLUICE_OK)
         return status;
     const bool fits = piece.bytes.size <= sizeof(out->ends) && piece.bytes.size % sizeof(out->ends[0]) == 0;
@@ -50,7 +49,7 @@ static enum sluice_status read_directory(const struct cold *cold, uint32_t group
 bool sections_put(struct store *store, uint32_t group, const struct entry *entry)
 {
     const bool is_long = !entry->lost && entry->body != NULL && entry->body->size > SECTION_BYTES;
-    const struct wire_command *command = is_long && cold__trims(&store->cold) ? trim_command_of(entry) : NULL;
+    const struct wire_command *command = is_long ? trim_command_of(entry) : NULL;
     if (command == NULL || command->operation_count < 2)
         return false;
     struct directory directory;

@@ -1,4 +1,4 @@
-/* From COLD_FORMAT_TRIMMED, a long batch that RocksDB keeps is cut into sections between its operations, so that a
+/* A long batch that RocksDB keeps is cut into sections between its operations, so that a
  * value is read without the others. Its record of kind 'E' has the header alone. Private to core/versions. */
 #ifndef VERSIONS_COLD_SECTIONS_H
 #define VERSIONS_COLD_SECTIONS_H

@@ -214,7 +214,6 @@ struct store {
     atomic_bool values_lost; /* a value file is missing or short */
     atomic_bool rests;       /* see store_rest */
     atomic_bool full;        /* the flush thread waits for room */
-    atomic_uint format;      /* the store's, for the index thread */
     atomic_bool loaded;      /* the record cache has got what it will of the index that the start found */
     struct fetcher *fetcher;
     bool flush_asked, flush_runs, stop;
@@ -240,7 +239,6 @@ struct store {
     rocksdb_writebatch_t *batch;
     struct store_group *touched; /* those with a part of the window */
     uint64_t window_versions, window_large_bytes, window_ends_ns;
-    bool packs;                  /* the window that is being written goes to pages and blocks */
     uint64_t deferred_ns;        /* when store__drop_deferred is due */
     uint64_t trim_ns, survey_ns; /* no step of either is due before */
     struct packer *packer;
@@ -261,9 +259,8 @@ void store__unlink_group(struct store_group **list, const struct store_group *gr
 /* store_item.c */
 /* All of an item but its versions, its facts and its block. */
 void store__item_encode(struct store *self, const struct store_item *item);
-void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made);
 void store__clock_encode(struct store *self, const struct store_item *item, const struct item_made *made);
-uint16_t store__record_format(struct store *self, const struct store_item *item, const struct item_made *made);
+uint16_t store__record_format(const struct store_item *item, const struct item_made *made);
 void store__state_encode(struct store *self, struct store_group *group);
 void store__progress_encode(struct store *self, struct store_group *group, char kind, uint64_t revision);
 void store__fact_encode(struct store *self, uint32_t group, struct slice name, const uint8_t *value, size_t size);

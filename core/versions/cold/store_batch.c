@@ -81,11 +81,7 @@ static void write_versions(struct store *self, uint32_t count)
     const size_t keys = chain_by_name(self, count);
     qsort(self->names, keys, sizeof(struct store_sorted *), by_name);
     for (size_t i = 0; i < keys; i++)
-        if (self->packs)
-            write_pages(self, self->names[i]);
-        else
-            for (const struct store_sorted *version = self->names[i]; version != NULL; version = next_of(self, version))
-                store__version_encode(self, version->item, &version->item->made[version->which]);
+        write_pages(self, self->names[i]);
 }
 
 static void encode_versions(struct store *self, const struct store_group *group)
@@ -96,7 +92,7 @@ static void encode_versions(struct store *self, const struct store_group *group)
             struct item_made *made = &item->made[i];
             if (made->stored)
                 continue;
-            made->record.format = store__record_format(self, item, made);
+            made->record.format = store__record_format(item, made);
             self->sorted[count] = (struct store_sorted){.name = store__made_key(item, made).data,
                                                         .name_size = (uint16_t)made->key_size,
                                                         .item = item,

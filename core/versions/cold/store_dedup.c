@@ -167,12 +167,12 @@ static void add_record(const struct store_group *group, struct open_pack *open, 
     struct pack *pack = &open->pack;
     cold_key name;
     const uint32_t generation = store__dedup_generation(record->second);
-    const uint64_t last = store->packs ? PACK_LAST(record->revision) : record->revision;
+    const uint64_t last = PACK_LAST(record->revision);
     put(store, (struct slice){name, key_name(name, group->group, generation, record->key)}, &record->revision,
         sizeof(record->revision));
     if (last != open->last || generation != open->generation) {
         close_pack(group, open);
-        if (store->packs && get_pack(group, generation, last, pack) != SLUICE_OK) {
+        if (get_pack(group, generation, last, pack) != SLUICE_OK) {
             put(store, (struct slice){name, stray_name(name, group->group, generation, record->revision)}, record,
                 sizeof(*record));
             return;

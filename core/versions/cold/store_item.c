@@ -101,41 +101,28 @@ static void put_parts(struct store *self, const void *key, size_t key_size, cons
 
 /* Only a long entry that brought one long value, or a change of one, and nothing else: so its pieces go with that
  * version. */
-static bool in_pieces(struct store *self, const struct store_item *item)
+static bool in_pieces(const struct store_item *item)
 {
     return item->made_count == 1 && item->made[0].record.value_size >= COLD_LONG_BYTES &&
-           item->entry.body->size >= COLD_LONG_BYTES && atomic_load(&self->format) >= COLD_FORMAT_PIECES;
+           item->entry.body->size >= COLD_LONG_BYTES;
 }
 
-uint16_t store__record_format(struct store *self, const struct store_item *item, const struct item_made *made)
+uint16_t store__record_format(const struct store_item *item, const struct item_made *made)
 {
     struct cold_record record = made->record;
-    record.format = in_pieces(self, item) ? COLD_RECORD_PIECES : 1;
-    if (!self->packs || item->entry.lost)
+    record.format = in_pieces(item) ? COLD_RECORD_PIECES : 1;
+    if (item->entry.lost)
         return record.format;
     if (page_inlines(&record))
         return COLD_RECORD_INLINE;
-    if (!cold__trims(&self->cold))
-        return record.format;
     return copy_format(made->version, &record, item->entry.body->data + record.value_offset,
                        (struct copy_source){item->made_count, item->values != NULL});
-}
-
-void store__version_encode(struct store *self, const struct store_item *item, const struct item_made *made)
-{
-    cold_key name;
-    struct cold_record record = made->record;
-    size_t size = cold__index_key(name, item->group->group, store__made_key(item, made), made->version);
-    const uint8_t *type = item->entry.body->data + record.type_offset;
-    record.crc = cold__record_crc(&record, type, name, size);
-    put_parts(self, name, size, &record, sizeof(record), type, record.type_size);
-    store__clock_encode(self, item, made);
 }
 
 void store__clock_encode(struct store *self, const struct store_item *item, const struct item_made *made)
 {
     cold_key name;
-    if (!cold__has_place(&self->cold, made->record.flags))
+    if (!cold__has_place(made->record.flags))
         return;
     size_t size = cold__clock_key(name, item->group->group, store__made_key(item, made),
                                   cold__clock_of(made->record.flags), made->record.object_time, made->version);
@@ -253,7 +240,7 @@ static void encode_record(struct store *self, const struct store_item *item)
     const uint32_t group = item->group->group;
     const struct slice block = item->values == NULL && !item->again ? blocks_shrink(self, item) : (struct slice){0};
     cold_key key;
-    const enum cut cut = in_pieces(self, item) ? CUT_PIECES : item->made_count > 1 ? CUT_SECTIONS : CUT_NONE;
+    const enum cut cut = in_pieces(item) ? CUT_PIECES : item->made_count > 1 ? CUT_SECTIONS : CUT_NONE;
     if (item->again && !delete_pieces_if_any(self, group, entry->index))
         (void)sections_drop(self, group, entry->index);
     if (block.size > 0)

@@ -68,7 +68,7 @@ struct store_load *store__load_create(const struct cold *cold)
     rocksdb_readoptions_set_max_skippable_internal_keys(self->options, DELETED_STEPS_MAX);
     self->room = cold->cache_bytes / RECORD_BYTES;
     self->wanted = self->room / 4;
-    self->versions = cold__packs(cold) ? keys * PAGE_ROWS_MAX : keys / 2; /* at most; a record and an entry each */
+    self->versions = keys * PAGE_ROWS_MAX; /* at most */
     self->began_ns = clock_monotonic_ns();
     return self;
 }
@@ -172,9 +172,9 @@ static void load_page(struct store_load *self)
  * recent past of all, and a second one goes further back. False: there is no further one. */
 static bool next_round(struct store_load *self)
 {
-    /* With pages, only what the last round has loaded tells how much fits. */
+    /* Only what the last round has loaded tells how much fits. */
     const uint64_t factor = self->cold->cache_bytes / (records_figures(self->cold->records).index_bytes + 1);
-    const uint64_t wanted = cold__packs(self->cold) ? self->wanted * MIN(factor, PAGE_ROWS_MAX) : self->room;
+    const uint64_t wanted = self->wanted * MIN(factor, PAGE_ROWS_MAX);
     if (wanted <= self->wanted || self->versions <= self->wanted)
         return false;
     self->wanted = wanted;

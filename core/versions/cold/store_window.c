@@ -55,7 +55,7 @@ static uint64_t retire(struct store *self, struct store_item **list)
             store__records_written(self, item);
         self->window_versions -= versions_of(item);
         bytes += item->cost;
-        replayed += self->packs && item->type == ITEM_ENTRY ? REPLAY_BYTES * (1 + (uint64_t)item->made_count) : 0;
+        replayed += item->type == ITEM_ENTRY ? REPLAY_BYTES * (1 + (uint64_t)item->made_count) : 0;
         store__item_destroy(item);
     }
     ASSERT(bytes <= self->window_bytes);
@@ -68,8 +68,7 @@ static uint64_t write_records(struct store *self)
 {
     char *failure = NULL;
     size_t size = 0;
-    self->packs = cold__packs(&self->cold);
-    const uint64_t block_bytes = self->packs ? blocks_prepare(self) : 0;
+    const uint64_t block_bytes = blocks_prepare(self);
     const uint64_t value_bytes = self->window_large_bytes > 0 ? values_write_batch(self) : 0;
     for (struct store_group *group = self->touched; group != NULL; group = group->next_touched) {
         store__group_encode(self, group);
@@ -121,7 +120,7 @@ static void write_touched(struct store *self)
         if (!store__failed(self))
             store__run_compact(self, self->touched);
     }
-    if (self->packs && !store__failed(self))
+    if (!store__failed(self))
         merge_after_window(self, before - self->window_versions);
 }
 
@@ -176,8 +175,6 @@ static void add_entry(struct store_group *group, struct store_item *item)
 
 static bool is_full(const struct store *self)
 {
-    if (!cold__packs(&self->cold))
-        return self->window_versions >= STORE_BATCH_ENTRIES || self->window_bytes >= STORE_BATCH_BYTES_MAX;
     return self->window_versions >= WINDOW_VERSIONS || self->window_bytes >= bytes_max(self) ||
            self->window_large_bytes >= STORE_BATCH_BYTES_MAX;
 }
@@ -187,7 +184,7 @@ void store__window_relieve(struct store *self, struct store_group *group)
 {
     for (struct store_group *other = self->touched; other != NULL; other = other->next_touched)
         group = other->large_bytes > group->large_bytes ? other : group;
-    if (cold__packs(&self->cold) && self->window_large_bytes >= STORE_BATCH_BYTES_MAX)
+    if (self->window_large_bytes >= STORE_BATCH_BYTES_MAX)
         store__window_write(self, group);
     if (is_full(self))
         store__window_write(self, NULL);
@@ -199,7 +196,7 @@ bool store__window_add(struct store *self, struct store_item *item)
     if (!follows(group, item))
         store__window_write(self, group);
     if (self->touched == NULL)
-        self->window_ends_ns = cold__packs(&self->cold) ? clock_monotonic_ns() + STORE_WINDOW_NS : 0;
+        self->window_ends_ns = clock_monotonic_ns() + STORE_WINDOW_NS;
     if (!group->touched) {
         group->touched = true;
         group->oldest_time = UINT64_MAX;

@@ -63,7 +63,6 @@ static enum sluice_status open_cold(struct store *self, const struct store_optio
     atomic_store(&self->damaged, self->began_resting);
     atomic_store(&self->rests, self->began_resting);
     self->cold.damaged = &self->damaged;
-    self->cold.current_format = &self->format;
     if (may_set_aside)
         *options->set_aside = before;
     return status;
@@ -71,11 +70,7 @@ static enum sluice_status open_cold(struct store *self, const struct store_optio
 
 enum sluice_status store_use_format(struct store *self, uint32_t format)
 {
-    enum sluice_status status = cold_use_format(&self->cold, format);
-    atomic_store(&self->format, self->cold.format);
-    values_follow_format(self);
-    trim_wake(self);
-    return status;
+    return cold_use_format(&self->cold, format);
 }
 
 static void value_read(void *arg)
@@ -113,7 +108,6 @@ enum sluice_status store_open(const struct store_options *options, struct store 
     status = open_cold(self, options, error, error_size);
     if (status != SLUICE_OK)
         goto fail_after_queue;
-    atomic_store(&self->format, self->cold.format);
     self->replaying = options->logged;
     self->batch = rocksdb_writebatch_create();
     self->write_options = rocksdb_writeoptions_create();

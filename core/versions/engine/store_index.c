@@ -159,7 +159,7 @@ static void make_room(struct store *self, uint64_t entries, uint64_t bytes)
 static uint64_t due_ns(struct store *self)
 {
     const uint64_t window_ns = self->touched != NULL ? self->window_ends_ns : UINT64_MAX;
-    if (store__failed(self) || !cold__packs(&self->cold))
+    if (store__failed(self))
         return window_ns;
     const uint64_t merge_ns = atomic_load(&self->damaged)
                                   ? UINT64_MAX

@@ -55,14 +55,14 @@ static struct slice shrink(struct store *store, const struct entry *entry)
 
 struct slice blocks_shrink(struct store *store, const struct store_item *item)
 {
-    return store->packs && is_batch_of_small_values(item) ? shrink(store, &item->entry) : (struct slice){0};
+    return is_batch_of_small_values(item) ? shrink(store, &item->entry) : (struct slice){0};
 }
 
 struct slice blocks_shrink_trimmed(struct store *store, const struct entry *entry)
 {
     const struct wire_command *command = trim_command_of(entry);
     struct wire_operation_view view;
-    bool small = command != NULL && command->operation_count > 1 && cold__packs(&store->cold);
+    bool small = command != NULL && command->operation_count > 1;
     for (size_t offset = 0; small && wire_operation_next(command, &offset, &view);)
         small = view.operation->value_size < VALUE_BUNDLED_BYTES_MIN;
     return small ? shrink(store, entry) : (struct slice){0};
@@ -76,7 +76,7 @@ static enum item_form form_of(struct store *store, const struct store_item *item
     if (entry->lost || item->made_count == 0 || item->made_count > SPAN_VERSIONS_MAX)
         return FORM_RECORD;
     if (item->body_size > STORE_SMALL_BYTES &&
-        (!cold__trims(&store->cold) || item->body_size > SPAN_BODY_BYTES_MAX || values_are_logged(store, entry->body)))
+        (item->body_size > SPAN_BODY_BYTES_MAX || values_are_logged(store, entry->body)))
         return FORM_RECORD;
     if (sizeof(struct entry_header) + item->body_size > COLD_TABLE_BYTES_MAX)
         return is_batch_of_small_values(item) ? FORM_RECORD : FORM_FILE;

@@ -4,8 +4,8 @@
 #define VERSIONS_PACKED_PACKER_H
 
 #include "core/versions/cold/cursor.h"
+#include "core/versions/conversion/conversion.h"
 #include "core/versions/packed/span.h"
-#include "core/versions/upkeep/conversion.h"
 #include "core/versions/upkeep/renew.h"
 
 #define PACKER_ROWS          (3 * PAGE_ROWS_MAX)

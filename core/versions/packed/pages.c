@@ -113,7 +113,7 @@ static bool needs_copy(const struct draft *self, bool many)
         else if (many || row->record.format == COLD_RECORD_COPIED)
             return true;
     }
-    return bytes > INLINE_BYTES && cold__trims(&self->store->cold);
+    return bytes > INLINE_BYTES;
 }
 
 /* Assigns the values to the copy, and leaves out the rows for which that has no room. */

@@ -114,7 +114,7 @@ static enum sluice_status load_span(const struct cold *cold, uint32_t group, uin
     size_t size = 0;
     const struct slice name = {key, span_key(key, 'G', group, revision)};
     *out = (struct span){.group = group, .first = revision - revision % SPAN_SLOTS};
-    const enum sluice_status status = cold__packs(cold) ? cold__get_short(cold, name, stored, &size) : SLUICE_NOT_FOUND;
+    const enum sluice_status status = cold__get_short(cold, name, stored, &size);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     return check_directory(name, (struct slice){stored, size}, out);
@@ -157,7 +157,7 @@ enum sluice_status span_next(const struct cold *cold, uint32_t group, uint64_t r
     enum sluice_status status = span_read(cold, group, revision, &span);
     if (status == SLUICE_OK)
         status = first_listed(&span, revision, last, next);
-    if (status != SLUICE_NOT_FOUND || last - span.first < SPAN_SLOTS || !cold__packs(cold))
+    if (status != SLUICE_NOT_FOUND || last - span.first < SPAN_SLOTS)
         return status;
     range.from_size = span_key(range.from, 'G', group, span.first + SPAN_SLOTS);
     range.end_size = cold__revision_key(range.end, 'G', group, last | 1);

@@ -13,8 +13,8 @@
 #include "core/versions/packed/block.h"
 
 #define SPAN_SLOTS           BLOCK_ENTRIES_MAX
-#define SPAN_VERSIONS_MAX    127u   /* of one entry */
-#define SPAN_BODY_BYTES_MAX  16312u /* below COLD_FORMAT_TRIMMED: STORE_SMALL_BYTES */
+#define SPAN_VERSIONS_MAX    127u /* of one entry */
+#define SPAN_BODY_BYTES_MAX  16312u
 #define SPAN_ENTRY_BYTES_MAX (sizeof(struct entry_header) + SPAN_BODY_BYTES_MAX)
 #define SPAN_PARTS_MAX       255u
 

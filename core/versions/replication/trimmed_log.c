@@ -32,7 +32,7 @@ enum sluice_status trim_admit_repair(struct versions *versions, const struct ent
     bool kept[WIRE_OPERATIONS_MAX];
     if (!trim_is_trimmed(copy) || trim_command_of(copy) == NULL)
         return SLUICE_OK;
-    if (copy->index > versions->gaps || !cold__trims(versions->cold)) {
+    if (copy->index > versions->gaps) {
         trim_ask_compaction(versions->stored, copy->index);
         return SLUICE_BUSY;
     }

@@ -44,14 +44,12 @@ void trim_reset(struct store_group *group)
 void trim_wake(struct store *store)
 {
     static struct store_item wake = {.type = ITEM_TRIM};
-    if (cold__trims(&store->cold) && !atomic_exchange(&store->trim_woken, true))
+    if (!atomic_exchange(&store->trim_woken, true))
         (void)store__queue_now(store, &wake); /* full: the thread is awake */
 }
 
 uint64_t trim_due_ns(const struct store *store)
 {
-    if (!cold__trims(&store->cold))
-        return NEVER;
     return atomic_load(&store->trim_woken) ? 0 : store->trim_ns;
 }
 
@@ -233,8 +231,6 @@ void trim_step(struct store *store)
 
 void trim_all(struct store_group *group)
 {
-    if (!cold__trims(&group->store->cold))
-        return;
     run_survey(group, NEVER);
     for (int lap = 0; lap < 2; lap++) /* one may be under way */
         run_lap(group, NEVER);

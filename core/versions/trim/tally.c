@@ -19,7 +19,7 @@ void tally_read(const struct cold *cold, uint32_t group, uint64_t revision, stru
     uint64_t numbers[SPAN_SLOTS];
     size_t size = 0;
     const struct slice name = {key, span_key(key, 'W', group, revision)};
-    const enum sluice_status status = cold__trims(cold) ? cold__get_short(cold, name, stored, &size) : SLUICE_NOT_FOUND;
+    const enum sluice_status status = cold__get_short(cold, name, stored, &size);
     *out = (struct tally){.group = group, .first = revision - revision % SPAN_SLOTS};
     if (status == SLUICE_NOT_FOUND)
         return;
@@ -58,7 +58,7 @@ void tally_put(struct store *store, const struct tally *self)
     cold_key key;
     uint8_t stored[COLD_TABLE_BYTES_MAX];
     uint64_t numbers[SPAN_SLOTS], any = 0;
-    if (!self->changed || !cold__trims(&store->cold))
+    if (!self->changed)
         return;
     for (size_t i = 0; i < SPAN_SLOTS; i++) {
         const struct tally_slot slot = self->slots[i];
@@ -123,8 +123,6 @@ void tally_window(struct store_group *group)
     struct tally tally = {0};
     const bool begins = !group->trim.has_entries;
     group->trim.has_entries = true;
-    if (!cold__trims(&store->cold))
-        return;
     if (begins)
         store__progress_encode(store, group, 'X', SURVEYED);
     for (const struct store_item *item = group->first; item != NULL; item = store__next(item, 0)) {

@@ -65,7 +65,7 @@ void merge_note(struct store *store, uint32_t group, struct slice key, uint64_t 
 {
     struct packer *self = store->packer;
     const struct due_key due = {group, (uint32_t)key.size};
-    if (copies && cold__trims(&store->cold) && number % MERGE_EVERY < count) {
+    if (copies && number % MERGE_EVERY < count) {
         if (number > count)
             repack_request(self, group, key, number - MIN(number, count + MERGE_EVERY), number);
         return;

@@ -54,8 +54,6 @@ void renew_later(struct store *store, uint32_t group, struct slice key, uint64_t
 uint64_t renew_due_ns(const struct store *store)
 {
     const struct renewals *self = &store->packer->renewals;
-    if (!cold__trims(&store->cold))
-        return UINT64_MAX;
     if (!self->recovered || self->lap_ns != 0)
         return self->retry_ns;
     return self->next_ns == 0 ? UINT64_MAX : self->next_ns;

@@ -107,16 +107,14 @@ void store__drop_version(struct store_drop *self, struct slice key, const struct
                    (struct slice){name, cold__index_key(name, self->group, key, version->number)});
     if (version->packed && page_in_run(version->flags))
         self->run = self->run.number == 0 ? *version : self->run;
-    else if (cold__has_place(&self->store->cold, version->flags))
+    else if (cold__has_place(version->flags))
         delete_place(self, cold__clock_of(version->flags), version);
 }
 
-/* The previous release needs the marks to search quickly. */
 static void drop_mark(const struct store_drop *self, const struct dropped *version, bool may_be_large)
 {
     cold_key key;
-    if ((version->revision % COLD_MARK_EVERY == 0 || may_be_large) &&
-        atomic_load(&self->store->format) >= COLD_FORMAT_VALUES)
+    if (version->revision % COLD_MARK_EVERY == 0 || may_be_large)
         rocksdb_writebatch_delete(self->store->batch, (const char *)key,
                                   cold__mark_key(key, self->group, version->time, version->revision));
 }
@@ -140,7 +138,7 @@ static bool drop_record(const struct store_drop *self, const struct dropped *ver
     if (several)
         rocksdb_writebatch_delete(store->batch, (const char *)key,
                                   cold__count_key(key, self->group, version->revision));
-    if (!moved && (several || version->value_size >= VALUE_BYTES_MIN || cold__trims(&store->cold)))
+    if (!moved)
         values_entry_drop(store, self->group, version->revision);
     store__entry_delete(store, self->group, version->revision, moved ? 0 : version->value_size);
     drop_mark(self, version, several || version->value_size >= COLD_MARK_BYTES / 2);
@@ -225,8 +223,6 @@ static void defer(struct store_drop *self, const struct dropped *version, uint32
     const size_t size = cold__revision_key(key, 'U', self->group, version->revision);
     const struct slice name = {key, size + sizeof(nonce)};
     struct deferred deferred = {.value_size = version->value_size, .time = version->time, .versions = versions};
-    if (!cold__packs(&store->cold))
-        return;
     memcpy(key + size, &nonce, sizeof(nonce));
     cold__seal(name, (uint8_t *)&deferred, sizeof(deferred));
     rocksdb_writebatch_put(store->batch, name.data, name.size, (const char *)&deferred, sizeof(deferred));

@@ -43,16 +43,7 @@ enum sluice_status values_open(struct store *store, const struct store_options *
     store->cold.values = NULL;
     if (options->memory && options->value_device == NULL)
         return SLUICE_OK;
-    const enum sluice_status status = value_files_open(&files, &store->cold.values);
-    if (status == SLUICE_OK)
-        values_follow_format(store);
-    return status;
-}
-
-void values_follow_format(struct store *store)
-{
-    if (store->cold.values != NULL && atomic_load(&store->format) >= COLD_FORMAT_TRIMMED)
-        value_files_use_bundles(store->cold.values);
+    return value_files_open(&files, &store->cold.values);
 }
 
 void values_close(struct store *store)
@@ -81,12 +72,12 @@ uint64_t store_applied(const struct store *self, uint32_t group, uint64_t epoch)
 
 static bool usable(struct store *store)
 {
-    return store->cold.values != NULL && atomic_load(&store->format) >= COLD_FORMAT_VALUES && !store__failed(store);
+    return store->cold.values != NULL && !store__failed(store);
 }
 
-static bool is_long_enough(const struct store *store, const struct buf *body)
+static bool is_long_enough(const struct buf *body)
 {
-    return body->size >= (cold__trims(&store->cold) ? VALUE_BUNDLE_BYTES_MIN : VALUE_BYTES_MIN);
+    return body->size >= VALUE_BUNDLE_BYTES_MIN;
 }
 
 static struct value_set **held_sets(const struct store *store, size_t *count)
@@ -104,13 +95,11 @@ static struct value_set *hold(struct store *store, struct value_set *set, bool w
     return NULL;
 }
 
-/* `whole`: a body without large puts, such as a long patch, goes to a file as it is. */
-static struct value_set *write_body(struct store *store, struct buf *body, bool whole)
+/* A body without large puts, such as a long patch, goes to a file as it is. */
+static struct value_set *write_body(struct store *store, struct buf *body)
 {
-    struct value_set *set = NULL;
-    if (atomic_load(&store->format) >= VALUE_FORMAT_LAYOUTS)
-        set = value_set_of_command(store->cold.values, body);
-    if (set == NULL && whole && body->size > SPAN_BODY_BYTES_MAX)
+    struct value_set *set = value_set_of_command(store->cold.values, body);
+    if (set == NULL && body->size > SPAN_BODY_BYTES_MAX)
         set = value_set_of_body(store->cold.values, body);
     set = hold(store, set, set != NULL && !value_set_compresses(set, EIGHTHS));
     if (set == NULL)
@@ -125,19 +114,15 @@ static struct value_set *write_body(struct store *store, struct buf *body, bool 
 }
 
 /* The records must go with the entry's last version: see store_drop.c. */
-static bool may_have_records(const struct store *store, const struct store_item *item)
+static bool may_have_records(const struct store_item *item)
 {
-    if (item->made_count == 0 || item->form != FORM_RECORD || !is_long_enough(store, item->entry.body))
-        return false;
-    return cold__trims(&store->cold) || item->made_count > 1 || item->made[0].record.value_size >= VALUE_BYTES_MIN;
+    return item->made_count > 0 && item->form == FORM_RECORD && is_long_enough(item->entry.body);
 }
 
 /* Returns a reference, or NULL. */
 static struct value_set *logged_set(struct store *store, const struct buf *body)
 {
-    struct value_set *logged = NULL;
-    if (atomic_load(&store->format) >= VALUE_FORMAT_LAYOUTS)
-        logged = value_set_find(store->cold.values, body);
+    struct value_set *logged = value_set_find(store->cold.values, body);
     if (logged != NULL)
         value_set_await(logged); /* the other replicas can commit an entry before this one has written it */
     return logged;
@@ -145,7 +130,7 @@ static struct value_set *logged_set(struct store *store, const struct buf *body)
 
 bool values_are_logged(struct store *store, const struct buf *body)
 {
-    struct value_set *logged = is_long_enough(store, body) && usable(store) ? logged_set(store, body) : NULL;
+    struct value_set *logged = is_long_enough(body) && usable(store) ? logged_set(store, body) : NULL;
     const bool any = logged != NULL && value_set_bytes(logged) > 0;
     value_set_release(logged);
     return any;
@@ -160,13 +145,12 @@ static struct value_set *values_of(struct store *store, const struct store_item 
                     logged->lost ||
                         !value_set_compresses(logged, atomic_load(&logged->shared) ? SHARED_EIGHTHS : EIGHTHS));
     value_set_release(logged);
-    return item->entry.lost ? NULL
-                            : write_body(store, item->entry.body, item->made_count == 1 || cold__trims(&store->cold));
+    return item->entry.lost ? NULL : write_body(store, item->entry.body);
 }
 
 bool values_are_final(struct store *store, const struct buf *body)
 {
-    if (!is_long_enough(store, body) || !usable(store))
+    if (!is_long_enough(body) || !usable(store))
         return false;
     struct value_set *set = value_set_find(store->cold.values, body);
     bool stays = set != NULL && atomic_load(&set->done) && body->size - value_set_bytes(set) <= STORE_SMALL_BYTES;
@@ -191,7 +175,7 @@ uint64_t values_write_batch(struct store *store)
         return 0;
     for (const struct store_group *group = store->touched; group != NULL; group = group->next_touched)
         for (struct store_item *item = group->first; item != NULL; item = item->next)
-            if (may_have_records(store, item)) {
+            if (may_have_records(item)) {
                 hints_begin(store, item->type == ITEM_INGEST);
                 item->values = values_of(store, item);
                 any = true;
@@ -235,8 +219,8 @@ struct value_set *values_write_one(struct store *store, struct buf *body, struct
     struct value_set *set = inherited;
     if (set != NULL)
         value_set_write(set);
-    else if (usable(store) && is_long_enough(store, body))
-        set = write_body(store, body, true);
+    else if (usable(store) && is_long_enough(body))
+        set = write_body(store, body);
     if (set == NULL)
         return NULL;
     value_files_sync(store->cold.values);

@@ -203,13 +203,6 @@ static void put_extent(struct store *store, uint32_t group, uint64_t revision, s
     rocksdb_writebatch_put(store->batch, key.data, key.size, record, size);
 }
 
-static void put_whole(struct store *store, uint32_t group, uint64_t revision, const struct value_part *part)
-{
-    struct value_extent extent = {.size = part->span.size, .place = part->span.place};
-    memcpy(extent.piece_crcs, part->crcs, sizeof(uint32_t) * howmany(extent.size, VALUE_PIECE_BYTES));
-    put_extent(store, group, revision, 0, &extent, whole_record_size(extent.size));
-}
-
 /* Neighbors become one span, which keeps the record of a large batch short. */
 static void put_spans(struct store *store, uint32_t group, uint64_t revision, const struct value_set *set)
 {
@@ -256,8 +249,7 @@ static void delete_records(struct store *store, uint32_t group, uint64_t revisio
     size_t size = cold__extent_key(key, group, revision);
     rocksdb_writebatch_delete(store->batch, (const char *)key, size);
     size = cold__piece_key(key, group, revision, VALUE_LAYOUT_PIECE);
-    if (atomic_load(&store->format) >= VALUE_FORMAT_LAYOUTS)
-        rocksdb_writebatch_delete(store->batch, (const char *)key, size);
+    rocksdb_writebatch_delete(store->batch, (const char *)key, size);
 }
 
 /* True: another part may follow. Blocks that find no memory here are freed at the next start. */
@@ -289,16 +281,13 @@ void values_entry_drop(struct store *store, uint32_t group, uint64_t revision)
 /* A repair or an interrupted snapshot may have written the entry before, even in this batch. */
 bool values_entry_put(struct store *store, uint32_t group, const struct entry *entry, struct value_set *set, bool again)
 {
-    const uint32_t format = atomic_load(&store->format);
-    if (entry->body == NULL || format < COLD_FORMAT_VALUES)
+    if (entry->body == NULL)
         return false;
     if (again)
         values_entry_drop(store, group, entry->index);
     if (set == NULL && entry->body->size < VALUE_BYTES_MIN)
         return false;
-    if (set != NULL && format < VALUE_FORMAT_LAYOUTS) {
-        put_whole(store, group, entry->index, &set->parts[0]);
-    } else if (set == NULL || !put_layout(store, group, entry->index, set)) {
+    if (set == NULL || !put_layout(store, group, entry->index, set)) {
         delete_records(store, group, entry->index);
         return false;
     }

@@ -98,11 +98,6 @@ uint32_t value_files_bytes_min(const struct value_files *self)
     return MIN(self->options.bytes_min, VALUE_BUNDLE_BYTES_MIN);
 }
 
-void value_files_use_bundles(struct value_files *self)
-{
-    atomic_store(&self->bundles, true);
-}
-
 void value_files_listen(struct value_files *self, void (*done)(void *arg, bool staged), void *arg)
 {
     pthread_mutex_lock(&self->mutex);

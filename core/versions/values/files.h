@@ -12,8 +12,8 @@
 #include "core/versions/entry.h"
 #include "core/versions/values/device.h"
 
-#define VALUE_BYTES_MIN         (32u << 10) /* without bundles */
-#define VALUE_ALONE_BYTES_MIN   (16u << 10) /* with them; from here on, padding adds at most a quarter */
+#define VALUE_BYTES_MIN         (32u << 10) /* a value of this size is always worth a file */
+#define VALUE_ALONE_BYTES_MIN   (16u << 10) /* not bundled from here on, where padding adds at most a quarter */
 #define VALUE_BUNDLED_BYTES_MIN 512u
 #define VALUE_BUNDLE_BYTES_MIN  (10u << 10)  /* fewer are not worth a second sync before the acknowledgement */
 #define VALUE_PIECE_BYTES       (256u << 10) /* each has a checksum */
@@ -57,8 +57,6 @@ enum sluice_status value_files_open(const struct value_files_options *options,
 void value_files_close(struct value_files *self);
 /* No shorter body ever has a set. */
 uint32_t value_files_bytes_min(const struct value_files *self);
-/* From now on, new sets may have a bundle. */
-void value_files_use_bundles(struct value_files *self);
 /* `done` is called under a lock whenever a queued set is done. NULL ends that. */
 void value_files_listen(struct value_files *self, void (*done)(void *arg, bool staged), void *arg);
 /* Tells the WAL of a purge, because the values that go to these files do not overwrite its old bytes. */

@@ -73,7 +73,7 @@ struct value_files {
     pthread_mutex_t sweep_mutex; /* taken first */
     pthread_cond_t progress;
     bool stop;
-    atomic_bool unsupported, purged, bundles;
+    atomic_bool unsupported, purged;
     void (*done)(void *arg, bool staged);
     void *done_arg;
     struct value_file *files; /* by number */

@@ -38,8 +38,6 @@ static bool any_stored(const struct store *store)
 void hints_begin(struct store *store, bool refilling)
 {
     struct value_batch *self = &store->values;
-    if (atomic_load(&store->format) < VALUE_FORMAT_LAYOUTS)
-        return;
     if (refilling || (!self->hints_known && any_stored(store))) {
         self->hints_until_ns = clock_monotonic_ns() + KEPT_NS;
     } else if (self->hints_until_ns != 0 && clock_monotonic_ns() >= self->hints_until_ns) {

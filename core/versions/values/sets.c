@@ -59,8 +59,6 @@ static uint32_t bytes_min_of(const struct value_files *files, const struct wire_
     const uint32_t alone = alone_bytes_min(files);
     struct wire_operation_view view;
     uint32_t bundle = 0;
-    if (!atomic_load(&files->bundles))
-        return files->options.bytes_min;
     for (size_t offset = 0; wire_operation_next(command, &offset, &view);) {
         const uint32_t size = view.operation->value_size - MIN(view.operation->value_size, head_bytes(command));
         bundle += view.operation->kind == WIRE_PUT && size >= VALUE_BUNDLED_BYTES_MIN && size < alone ? size : 0;

@@ -7,15 +7,14 @@
 #include "core/versions/cold/cold.h"
 #include "core/versions/values/layout.h"
 
-#define VALUE_PIECES_MAX     (ENTRY_BODY_BYTES_MAX / VALUE_PIECE_BYTES + 1u)
-#define VALUE_FORMAT_LAYOUTS 5u                /* of the store */
-#define VALUE_LAYOUT_PIECE   (UINT32_MAX - 1u) /* the record of kind 'B' with this number holds the entry's layout */
+#define VALUE_PIECES_MAX   (ENTRY_BODY_BYTES_MAX / VALUE_PIECE_BYTES + 1u)
+#define VALUE_LAYOUT_PIECE (UINT32_MAX - 1u) /* the record of kind 'B' with this number holds the entry's layout */
 
 struct store;
 struct store_group;
 
 /* A record of kind 'L' keeps blocks from being freed. In format 4 it is this struct, covers an entry's whole body, and
- * has as many checksums as that has pieces. From VALUE_FORMAT_LAYOUTS on, `size` is 0 and value_spans follow it.
+ * has as many checksums as that has pieces. From format 5 on, `size` is 0 and value_spans follow it.
  * Those that do not fit in a table go to further records, whose keys end with a byte that counts from 1. */
 struct value_extent {
     uint32_t crc; /* CRC32C of what follows, and of the record's key */
@@ -69,8 +68,6 @@ struct value_batch {
 
 /* Sets store->cold.values. */
 enum sluice_status values_open(struct store *store, const struct store_options *options) SLUICE_MUST_CHECK;
-/* The store's format has changed. Any thread. */
-void values_follow_format(struct store *store);
 void values_close(struct store *store);
 /* Gives the batch's items their `values`: those that the WAL has written, or else new ones. Returns the bytes
  * that they count toward a flush. */

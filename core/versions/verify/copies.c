@@ -16,7 +16,7 @@ static enum sluice_status verify_copy(struct verifier *self, struct cursor *curs
 enum sluice_status verify__copies(struct verifier *self)
 {
     cold_key next;
-    size_t next_size = cold__trims(&self->store->cold) ? cold__head(next, 'I', self->group) : 0;
+    size_t next_size = cold__head(next, 'I', self->group);
     enum sluice_status status = SLUICE_OK;
     for (uint64_t bytes = 0; status == SLUICE_OK && verify__pause(self, bytes) && next_size > 0;) {
         struct cursor cursor;

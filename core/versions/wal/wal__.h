@@ -90,7 +90,7 @@ struct wal {
     bool store_lost;           /* wal_options.lost */
     uint64_t lost_value_bytes; /* that the replay has found */
     uint64_t log;              /* identity */
-    atomic_uint format;        /* that batches are written in: the latest one found, until wal_use_format */
+    atomic_uint format;        /* that batches are written in: at least the latest one found */
 
     /* The reactor's. */
     struct wal__submission *pending; /* appended, not submitted */

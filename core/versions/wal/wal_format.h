@@ -19,8 +19,6 @@
  */
 #define WAL_BATCH_FORMAT(flags) ((flags) >> 24)
 #define WAL_FORMAT              release_formats_latest()->log /* that this release reads */
-#define WAL_FORMAT_SLICES       3u                            /* from this format on, a batch may hold WAL__SLICE */
-#define WAL_FORMAT_LAYOUTS      4u                            /* and from this one on, WAL__LAYOUT */
 #define WAL_BATCH_CLOSING       1u                            /* the last one of a log that was closed in order */
 
 struct wal_batch_header {

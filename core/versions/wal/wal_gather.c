@@ -26,8 +26,7 @@ static uint32_t body_size(const struct wal_record *record)
 
 static bool is_large(struct wal *self, const struct wal_record *record)
 {
-    return body_size(record) > self->slice_bytes && record->values == NULL &&
-           atomic_load(&self->format) >= WAL_FORMAT_SLICES;
+    return body_size(record) > self->slice_bytes && record->values == NULL;
 }
 
 static bool is_pending(struct wal_record *record)

@@ -10,9 +10,7 @@
 
 static struct value_set *queue(struct wal *self, struct buf *body, bool staged)
 {
-    if (self->values == NULL || atomic_load_explicit(&self->format, memory_order_relaxed) < WAL_FORMAT_LAYOUTS)
-        return NULL;
-    return value_set_queue(self->values, body, staged);
+    return self->values == NULL ? NULL : value_set_queue(self->values, body, staged);
 }
 
 struct value_set *wal_stage(struct wal *self, struct buf *body)

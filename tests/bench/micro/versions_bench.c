@@ -261,7 +261,6 @@ static void ours_open(uint64_t *replayed)
     snprintf(path, sizeof(path), "%s/ours/store", options.directory);
     const struct store_options store = {.path = path, .cache_bytes = options.cache_bytes / 2};
     check(store_open(&store, &ours.store, error, sizeof(error)), "store", error);
-    check(store_use_format(ours.store, COLD_FORMAT), "format", "");
     for (uint32_t i = 0; i < SHARDS; i++) {
         const struct versions_options shard = {
             .group = i + 1, .epoch = 1, .store = ours.store, .hot_bytes_max = options.cache_bytes / SHARDS};

@@ -25,8 +25,6 @@ static void open_cluster(uint32_t nodes, bool stores)
         const struct store_options options = {.path = path, .memory = true};
         if (stores)
             cr_assert_eq(store_open(&options, &small.stores[id], error, sizeof(error)), SLUICE_OK, "%s", error);
-        if (small.stores[id] != NULL)
-            cr_assert_eq(store_use_format(small.stores[id], release_formats_latest()->store), SLUICE_OK);
         small_start(id);
     }
     small_wait_leader();

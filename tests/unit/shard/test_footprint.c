@@ -17,12 +17,11 @@ static int remove_file(const char *path, const struct stat *stat, int kind, stru
     return remove(path);
 }
 
-static struct store *open_store(const char *path, uint32_t level)
+static struct store *open_store(const char *path)
 {
     struct store *store = NULL;
     char error[256] = "";
     cr_assert_eq(store_open(&(struct store_options){.path = path}, &store, error, sizeof(error)), SLUICE_OK);
-    cr_assert_eq(store_use_format(store, release_formats_at(level)->store), SLUICE_OK);
     return store;
 }
 
@@ -43,21 +42,19 @@ static void fill(struct store *store)
     store_close(store);
 }
 
-Test(footprint, it_is_within_a_tenth_in_the_format_of_every_release, .timeout = 120)
+Test(footprint, it_is_within_a_tenth, .timeout = 120)
 {
-    for (uint32_t level = 3; level <= MAP_LEVEL; level++) {
-        char path[] = "/tmp/sluice-footprint-XXXXXX";
-        struct footprint *footprint = NULL;
-        uint64_t bytes = 0, other = 1;
-        cr_assert_not_null(mkdtemp(path));
-        fill(open_store(path, level));
-        struct store *store = open_store(path, level);
-        while (!footprint_of(&footprint, store, 1, &bytes) || !footprint_of(&footprint, store, 2, &other))
-            (void)usleep(1000);
-        footprint_destroy(footprint);
-        store_close(store);
-        cr_assert_eq(nftw(path, remove_file, 4, FTW_DEPTH | FTW_PHYS), 0);
-        cr_assert(bytes >= VALUES * VALUE_BYTES && bytes < VALUES * VALUE_BYTES * 11 / 10 && other == 0,
-                  "%llu bytes at level %u", (unsigned long long)bytes, level);
-    }
+    char path[] = "/tmp/sluice-footprint-XXXXXX";
+    struct footprint *footprint = NULL;
+    uint64_t bytes = 0, other = 1;
+    cr_assert_not_null(mkdtemp(path));
+    fill(open_store(path));
+    struct store *store = open_store(path);
+    while (!footprint_of(&footprint, store, 1, &bytes) || !footprint_of(&footprint, store, 2, &other))
+        (void)usleep(1000);
+    footprint_destroy(footprint);
+    store_close(store);
+    cr_assert_eq(nftw(path, remove_file, 4, FTW_DEPTH | FTW_PHYS), 0);
+    cr_assert(bytes >= VALUES * VALUE_BYTES && bytes < VALUES * VALUE_BYTES * 11 / 10 && other == 0, "%llu bytes",
+              (unsigned long long)bytes);
 }

@@ -48,7 +48,6 @@ static struct store *open_store(const char *path)
     struct store *store = NULL;
     const struct store_options options = {.path = path, .memory = true};
     cr_assert_eq(store_open(&options, &store, error, sizeof(error)), SLUICE_OK, "%s", error);
-    cr_assert_eq(store_use_format(store, release_formats_latest()->store), SLUICE_OK);
     return store;
 }
 

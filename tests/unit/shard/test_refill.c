@@ -55,7 +55,6 @@ Test(refill, an_empty_receiver_drops_what_expires_during_the_transfer)
     char key[16], error[200];
     cr_assert_eq(store_open(&(struct store_options){.path = "/refill", .memory = true}, &store, error, sizeof(error)),
                  SLUICE_OK, "%s", error);
-    cr_assert_eq(store_use_format(store, release_formats_latest()->store), SLUICE_OK);
     small_open(3);
     small.options.behind_max = 100;
     small.options.snapshot_chunk = 2000;

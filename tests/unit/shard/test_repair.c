@@ -28,7 +28,6 @@ static struct store *open_store(void)
     struct store *store = NULL;
     char error[256] = "";
     cr_assert_eq(store_open(&options, &store, error, sizeof(error)), SLUICE_OK, "%s", error);
-    cr_assert_eq(store_use_format(store, release_formats_latest()->store), SLUICE_OK);
     return store;
 }
 

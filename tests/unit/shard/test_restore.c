@@ -158,7 +158,6 @@ static void start(void)
     small_open(1);
     if (stored) {
         cr_assert_eq(store_open(&options, &small.stores[1], error, sizeof(error)), SLUICE_OK, "%s", error);
-        cr_assert_eq(store_use_format(small.stores[1], release_formats_latest()->store), SLUICE_OK);
         small.options.cache_bytes = 1;
     }
     small_start(1);

@@ -214,7 +214,6 @@ static struct store *open_store(uint16_t id)
     cr_assert_eq(system(command), 0);
     const struct store_options options = {.path = path};
     cr_assert_eq(store_open(&options, &store, error, sizeof(error)), SLUICE_OK, "%s", error);
-    cr_assert_eq(store_use_format(store, release_formats_latest()->store), SLUICE_OK);
     return store;
 }
 

@@ -19,13 +19,7 @@ struct slice packed_key_of(uint64_t key)
     return slice_of(packed.keys[key % KEYS]);
 }
 
-void packed_use_format(uint32_t format)
-{
-    packed.format = format;
-    cr_assert_eq(store_use_format(packed.stored.store, format), SLUICE_OK);
-}
-
-void packed_begin(uint32_t format, uint64_t cache_bytes)
+void packed_prepare(uint64_t cache_bytes)
 {
     random_seed(&packed.random, test_seed("packed"));
     packed.time = BEGINNING;
@@ -34,12 +28,15 @@ void packed_begin(uint32_t format, uint64_t cache_bytes)
     packed.disk = value_disk_create(packed_below(UINT32_MAX));
     packed.device = value_disk_device(packed.disk, 1u << 20);
     twin_open(&packed.memory, TWIN_MEMORY);
-    twin_open_at(&packed.stored, TWIN_REOPENED, format);
-    packed.stored.value_device = &packed.device;
-    packed.stored.hot_bytes_max = 1;
-    packed.stored.cache_bytes = cache_bytes;
-    twin_settle(&packed.stored);
-    packed_use_format(format);
+    packed.stored = (struct twin){
+        .kind = TWIN_REOPENED, .hot_bytes_max = 1, .cache_bytes = cache_bytes, .value_device = &packed.device};
+    twin_directory(packed.stored.path);
+}
+
+void packed_begin(uint64_t cache_bytes)
+{
+    packed_prepare(cache_bytes);
+    twin_reopen(&packed.stored);
 }
 
 void packed_end(void)
@@ -196,7 +193,7 @@ void packed_deliver_in_part(void)
          revision += packed_below(8) == 0 ? 1 + packed_below(9) : 1) {
         const struct logged *logged = &packed.log[revision];
         const uint32_t skipped = packed_below(4) == 0 ? (uint32_t)packed_below(logged->count + 1) : 0;
-        if (packed.format >= COLD_FORMAT_TRIMMED && packed_below(2) == 0 && deliver_trimmed(logged, skipped))
+        if (packed_below(2) == 0 && deliver_trimmed(logged, skipped))
             continue;
         CHECK(versions_ingest_entry(packed.stored.versions, &logged->entry, logged->made + skipped,
                                     logged->count - skipped) == SLUICE_OK);
@@ -245,7 +242,6 @@ void packed_crash(void)
     twin_abandon(packed.stored.store, packed.stored.path);
     value_disk_cut_power(packed.disk);
     twin_reopen(&packed.stored);
-    packed_use_format(packed.format);
     packed_enforce_both();
 }
 
@@ -351,7 +347,7 @@ static void check_trimmed(const struct entry *got, const struct logged *logged)
 {
     const struct wire_command *command = trim_command_of(got);
     struct wire_operation_view view;
-    CHECK(packed.format >= COLD_FORMAT_TRIMMED && got->index <= versions_gaps(packed.stored.versions));
+    CHECK(got->index <= versions_gaps(packed.stored.versions));
     CHECK(command != NULL && command->operation_count == logged->count && command->sequence == got->index);
     CHECK(got->time == logged->entry.time && got->ballot == logged->entry.ballot);
     for (size_t offset = 0, i = 0; wire_operation_next(command, &offset, &view); i++)
@@ -448,7 +444,7 @@ void packed_work(uint32_t rounds)
 {
     for (uint32_t round = 0; round < rounds; round++) {
         packed_write_burst();
-        while (packed.format >= COLD_FORMAT_PACKED && packed_below(5) == 0)
+        while (packed_below(5) == 0)
             packed_deliver_in_part();
         packed_catch_up();
         const uint64_t what = packed_below(32);

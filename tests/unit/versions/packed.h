@@ -26,7 +26,6 @@ extern struct packed {
     struct twin memory, stored;
     struct value_disk *disk;
     struct value_device device;
-    uint32_t format;
     struct logged {
         struct entry entry;
         struct version *made;
@@ -57,8 +56,13 @@ struct census {
 
 uint64_t packed_below(uint64_t bound);
 struct slice packed_key_of(uint64_t key);
-void packed_use_format(uint32_t format);
-void packed_begin(uint32_t format, uint64_t cache_bytes);
+/* Everything but opening the store. */
+void packed_prepare(uint64_t cache_bytes);
+void packed_begin(uint64_t cache_bytes);
+/* With the store and the log of old/NAME.zst, on a disk that is too full for the conversion. */
+void packed_begin_old(const char *name, uint64_t cache_bytes);
+/* Reopens that store with enough free space. */
+void packed_allow_conversion(void);
 void packed_end(void);
 /* Logs an entry that puts `count` keys from this one on, and applies it in memory. */
 void packed_put(uint64_t key, uint32_t count, uint32_t size);

@@ -81,19 +81,17 @@ static void start(struct stack *self)
     const struct value_device device = value_disk_device(self->value_disk, FILE_BYTES);
     const struct store_options store = {.path = self->path, .cache_bytes = 1, .value_device = &device, .logged = true};
     cr_assert_eq(store_open(&store, &self->store, error, sizeof(error)), SLUICE_OK, "%s", error);
-    cr_assert_eq(store_use_format(self->store, release_formats_at(self->level)->store), SLUICE_OK);
     const struct wal_options log = {
         .device = disk_device(&self->log_disk), .values = store_value_files(self->store), .stored = stored};
     cr_assert_eq(wal_open(&log, replay, self, &self->wal, error, sizeof(error)), SLUICE_OK, "%s", error);
-    wal_use_format(self->wal, release_formats_at(self->level)->log);
     cr_assert_eq(store_settle(self->store), SLUICE_OK);
     for (uint32_t group = 0; group < STACK_GROUPS; group++)
         open_group(self, group);
 }
 
-void stack_open(struct stack *self, uint64_t seed, uint32_t level)
+void stack_open(struct stack *self, uint64_t seed)
 {
-    *self = (struct stack){.value_disk = value_disk_create(seed), .level = level};
+    *self = (struct stack){.value_disk = value_disk_create(seed)};
     random_seed(&self->random, seed);
     twin_directory(self->path);
     disk_init(&self->log_disk, SEGMENT_BYTES, &self->random);

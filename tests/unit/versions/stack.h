@@ -26,11 +26,10 @@ struct stack {
     struct value_disk *value_disk;
     struct store *store;
     struct wal *wal;
-    uint32_t level;
     struct stack_group groups[STACK_GROUPS];
 };
 
-void stack_open(struct stack *self, uint64_t seed, uint32_t level);
+void stack_open(struct stack *self, uint64_t seed);
 void stack_close(struct stack *self);
 /* Cuts the power and starts again. Asserts that all acknowledged entries are back. */
 void stack_crash(struct stack *self);

@@ -7,6 +7,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
+#include "core/base/random.h"
 #include "twin.h"
 
 static void run(const char *format, const char *path)
@@ -137,10 +138,15 @@ static enum sluice_status write_table(struct twin *twin)
 {
     uint64_t applied = versions_applied(twin->versions, &twin->time), durable = 0;
     enum sluice_status status = SLUICE_OK;
+    struct random random;
+    random_seed(&random, applied);
     twin->time++;
     for (uint64_t i = 1; i <= PER_ROUND && status == SLUICE_OK; i++) {
+        uint64_t noise[8]; /* spreads the versions over many blocks of the table */
+        for (size_t k = 0; k < sizeof(noise) / sizeof(*noise); k++)
+            noise[k] = random_next(&random);
         const struct twin_put put = {
-            .key = "key", .type = "text/plain", .value = "value", .value_size = 5, .version = applied + i};
+            .key = "key", .type = "text/plain", .value = noise, .value_size = sizeof(noise), .version = applied + i};
         status = twin_apply(twin, twin->time + 10, &put, 1, NULL, 0);
     }
     if (status != SLUICE_OK) /* a merge may end the store between two puts; nothing else may refuse one */
@@ -170,7 +176,7 @@ static enum sluice_status merge_damaged(const char *path, bool rests, bool *dama
     cr_assert_eq(status, SLUICE_OK);
     versions_destroy(twin.versions);
     store_close(twin.store);
-    run("for f in %s/*.sst; do s=$(stat -c %%s $f); printf 'xxxx' | dd of=$f bs=1 seek=$((s / 3)) conv=notrunc "
+    run("for f in $(ls -S %s/*.sst | head -1); do s=$(stat -c %%s $f); printf 'xxxx' | dd of=$f bs=1 seek=$((s / 3)) conv=notrunc "
         "2>/dev/null; done",
         path);
     open_twin(&twin, path);

@@ -11,9 +11,9 @@
 
 TestSuite(copies, .timeout = 240);
 
-static void begin(uint32_t format, uint64_t cache_bytes)
+static void begin(void)
 {
-    packed_begin(format, cache_bytes);
+    packed_begin(0);
     packed.json = true;
 }
 
@@ -72,18 +72,13 @@ static void delete_kinds(const char *kinds)
     cr_assert(store__write_now(packed.stored.store, "a test"));
 }
 
-static void sweep_sizes(uint32_t format, bool batched, uint32_t window)
+static const uint32_t row_sizes[] = {24, 65, 256, 257, 511, 512, KIB, 5000, 8 * KIB};
+
+static void read_without_entries(void)
 {
-    static const uint32_t sizes[] = {24, 65, 256, 257, 511, 512, KIB, 5000, 8 * KIB};
     uint64_t pages = 0;
-    begin(format, 0);
-    for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
-        report(sizes[i], batched, window);
-        pages += (uint64_t)SENSORS * (2 + 2 * ROUNDS * sizes[i] / COPY_BYTES);
-    }
-    cr_assert_eq(records_of('A') > 0, format >= COLD_FORMAT_TRIMMED);
-    packed_use_format(COLD_FORMAT_TRIMMED);
-    twin_settle(&packed.stored);
+    for (size_t i = 0; i < sizeof(row_sizes) / sizeof(row_sizes[0]); i++)
+        pages += (uint64_t)SENSORS * (2 + 2 * ROUNDS * row_sizes[i] / COPY_BYTES);
     packed_tidy();
     twin_settle(&packed.stored); /* a record that was cached before its conversion still leads to its entry */
     const struct survey found = survey();
@@ -94,34 +89,56 @@ static void sweep_sizes(uint32_t format, bool batched, uint32_t window)
     packed_end();
 }
 
+static void sweep_sizes(bool batched, uint32_t window)
+{
+    begin();
+    for (size_t i = 0; i < sizeof(row_sizes) / sizeof(row_sizes[0]); i++)
+        report(row_sizes[i], batched, window);
+    cr_assert_gt(records_of('A'), 0);
+    twin_settle(&packed.stored);
+    read_without_entries();
+}
+
+/* The conversion leaves the last free space to writes. */
+static void convert(const char *name)
+{
+    packed_begin_old(name, 0);
+    packed_tidy();
+    cr_assert_eq(records_of('A'), 0);
+    cr_assert_eq(store_conversion(packed.stored.store).state, CONVERSION_PAUSED);
+    packed_allow_conversion();
+}
+
 Test(copies, imported_rows_of_any_size_are_read_without_their_entries)
 {
-    sweep_sizes(COLD_FORMAT_TRIMMED, true, ROUNDS / 2);
+    sweep_sizes(true, ROUNDS / 2);
 }
 
 Test(copies, so_are_those_of_slow_batches)
 {
-    sweep_sizes(COLD_FORMAT_TRIMMED, true, 1);
+    sweep_sizes(true, 1);
 }
 
 Test(copies, so_are_those_of_slow_puts)
 {
-    sweep_sizes(COLD_FORMAT_TRIMMED, false, 1);
+    sweep_sizes(false, 1);
 }
 
 Test(copies, so_are_batches_of_the_previous_format)
 {
-    sweep_sizes(COLD_FORMAT_PACKED, true, 4);
+    convert("batches-5");
+    read_without_entries();
 }
 
 Test(copies, so_are_puts_of_the_previous_format)
 {
-    sweep_sizes(COLD_FORMAT_PACKED, false, 4);
+    convert("puts-5");
+    read_without_entries();
 }
 
 Test(copies, they_take_the_longest_value_that_a_scan_reads_but_no_binary_one)
 {
-    begin(COLD_FORMAT_TRIMMED, 0);
+    begin();
     packed_put(0, 2, 300);
     packed_put(0, 2, PAGE_COPY_BYTES_MAX);
     packed_put(0, 2, PAGE_COPY_BYTES_MAX + 1);
@@ -133,15 +150,8 @@ Test(copies, they_take_the_longest_value_that_a_scan_reads_but_no_binary_one)
     packed_end();
 }
 
-static void check_binary_rows(uint32_t format)
+static void check_binary_rows(void)
 {
-    static const uint32_t sizes[] = {258, 510, 513, 2001, COPY_ANY_BYTES_MAX - 1};
-    packed_begin(format, 0);
-    report(300, false, 4);
-    for (size_t i = 0; i < 4 * sizeof(sizes) / sizeof(sizes[0]); i++)
-        packed_put(0, 20, sizes[i / 4]);
-    packed_tidy();
-    packed_use_format(COLD_FORMAT_TRIMMED);
     packed_tidy();
     cr_assert_eq(survey().uncopied, 0);
     packed_put(0, 20, 2000); /* each has an extent, and the outline is short */
@@ -153,40 +163,24 @@ static void check_binary_rows(uint32_t format)
 
 Test(copies, binary_values_get_one_if_their_neighbors_would_cost_much_more)
 {
-    check_binary_rows(COLD_FORMAT_TRIMMED);
+    static const uint32_t sizes[] = {258, 510, 513, 2001, COPY_ANY_BYTES_MAX - 1};
+    packed_begin(0);
+    report(300, false, 4);
+    for (size_t i = 0; i < 4 * sizeof(sizes) / sizeof(sizes[0]); i++)
+        packed_put(0, 20, sizes[i / 4]);
+    packed_tidy();
+    check_binary_rows();
 }
 
 Test(copies, so_do_those_of_the_previous_format)
 {
-    check_binary_rows(COLD_FORMAT_PACKED);
-}
-
-static uint64_t nearly_full(const char *path, uint64_t *total)
-{
-    (void)path;
-    *total = UINT64_C(10) << 30;
-    return *total / 16;
-}
-
-Test(copies, an_upgrade_leaves_the_last_free_space_to_writes)
-{
-    begin(COLD_FORMAT_PACKED, 0);
-    report(300, true, ROUNDS);
-    packed.stored.free_bytes = nearly_full;
-    twin_settle(&packed.stored);
-    packed_use_format(COLD_FORMAT_TRIMMED);
-    packed_tidy();
-    cr_assert_eq(records_of('A'), 0);
-    packed.stored.free_bytes = NULL;
-    twin_settle(&packed.stored);
-    packed_tidy();
-    cr_assert_eq(survey().uncopied, 0);
-    packed_end();
+    convert("binary-5");
+    check_binary_rows();
 }
 
 Test(copies, entries_stand_in_for_a_missing_copy)
 {
-    begin(COLD_FORMAT_TRIMMED, 0);
+    begin();
     report(300, true, ROUNDS);
     delete_kinds("A");
     packed_compare_reads(60);
@@ -234,7 +228,7 @@ static void scrub(void)
 
 Test(copies, flipped_bits_change_no_read_and_a_scrub_rebuilds_the_copies)
 {
-    begin(COLD_FORMAT_TRIMMED, 0);
+    begin();
     report(30, true, ROUNDS);
     report(300, false, ROUNDS);
     report(5000, true, ROUNDS);
@@ -257,7 +251,7 @@ static uint64_t dead_bytes_after_expiry(uint64_t rounds)
 
 Test(copies, purged_values_leave_at_once_and_so_does_an_expired_quarter)
 {
-    begin(COLD_FORMAT_TRIMMED, 0);
+    begin();
     report(300, true, ROUNDS);
     cr_assert_eq(dead_bytes_after_expiry(2), (uint64_t)SENSORS * 2 * 300);
     packed.floors[0] = (struct floor_mark){.number = 4, .revision = packed.last, .time = packed.time};
@@ -270,7 +264,7 @@ Test(copies, purged_values_leave_at_once_and_so_does_an_expired_quarter)
 
 Test(copies, a_few_expired_values_leave_in_the_next_lap_or_after_a_restart)
 {
-    begin(COLD_FORMAT_TRIMMED, 0);
+    begin();
     report(300, true, ROUNDS);
     for (uint64_t round = 1; round <= 3; round++) {
         cr_assert_eq(dead_bytes_after_expiry(round), (uint64_t)SENSORS * 300);
@@ -289,11 +283,11 @@ Test(copies, a_few_expired_values_leave_in_the_next_lap_or_after_a_restart)
 
 static void work_across_an_upgrade(uint64_t cache_bytes)
 {
-    begin(COLD_FORMAT_PACKED, cache_bytes);
+    packed_begin_old("crashed-5", cache_bytes);
+    packed.json = true;
     packed.disorder = true;
     packed_put(0, KEYS, 5);
-    packed_work(25);
-    packed_use_format(COLD_FORMAT_TRIMMED);
+    packed_allow_conversion();
     for (uint32_t lap = 0; lap < 4; lap++) {
         packed_work(16 / FEWER_WITH_TSAN);
         packed_compare_entries();

@@ -110,10 +110,9 @@ static uint64_t compare_walk(bool late)
     return count;
 }
 
-static void compare_walks(uint32_t format, bool disorder)
+static void compare_walks(bool disorder)
 {
     uint64_t count = 0;
-    packed_begin(format, 0);
     packed.disorder = disorder;
     packed.late_every = disorder ? 10 : 0;
     for (uint32_t round = 0; round < 8; round++) {
@@ -127,31 +126,32 @@ static void compare_walks(uint32_t format, bool disorder)
 
 Test(index_walk, finds_what_the_log_has)
 {
-    compare_walks(COLD_FORMAT, false);
+    packed_begin(0);
+    compare_walks(false);
 }
 
 Test(index_walk, finds_late_and_unordered_versions)
 {
-    compare_walks(COLD_FORMAT, true);
+    packed_begin(0);
+    compare_walks(true);
 }
 
 Test(index_walk, reads_the_records_of_an_earlier_format)
 {
-    compare_walks(COLD_FORMAT_VALUES, true);
+    packed_begin_old("crashed-4", 0);
+    compare_walks(true);
 }
 
 Test(index_walk, finds_the_late_versions_from_before_and_after_an_upgrade)
 {
     uint64_t count = 0;
-    packed_begin(COLD_FORMAT_PACKED, 0);
-    for (uint32_t i = 0; i < 700; i++) {
-        packed.late_every = i < 400 ? 1 : 3;
+    packed_begin_old("late-5", 0);
+    packed_allow_conversion();
+    packed_tidy();
+    packed.late_every = 3;
+    for (uint32_t i = 501; i < 700; i++) {
         packed_put(0, i % 100 == 0 ? KEYS : 3, 5);
-        if (i == 500) {
-            packed_tidy();
-            packed_use_format(COLD_FORMAT);
-            packed_tidy();
-        } else if (i == 600) {
+        if (i == 600) {
             packed_tidy();
             twin_settle(&packed.stored);
         }
@@ -185,7 +185,7 @@ static bool read_on(struct index_walk *walk, struct walk_place *at, uint32_t pay
 
 Test(index_walk, skips_nothing_between_laps_for_a_reader_that_goes_back)
 {
-    packed_begin(COLD_FORMAT, 0);
+    packed_begin(0);
     for (uint32_t i = 0; i < 400; i++)
         packed_put(packed_below(KEYS), 1, 5);
     packed_tidy();
@@ -215,7 +215,7 @@ Test(index_walk, skips_nothing_between_laps_for_a_reader_that_goes_back)
 Test(index_walk, leaves_the_rest_to_the_log_without_credit_or_memory)
 {
     struct version found;
-    packed_begin(COLD_FORMAT, 0);
+    packed_begin(0);
     packed_put(0, KEYS, 5);
     for (long allocations = 0; allocations < 2L * KEYS; allocations += 7) {
         struct walk_budget budget = {.bytes_max = allocations == 0 ? KIB : 4096 * KIB};

@@ -309,8 +309,7 @@ static void child(const char *path, int ready)
     char error[256];
     uint64_t position;
     const struct store_options options = {.path = path};
-    if (store_open(&options, &store, error, sizeof(error)) != SLUICE_OK ||
-        store_use_format(store, release_formats_latest()->store) != SLUICE_OK)
+    if (store_open(&options, &store, error, sizeof(error)) != SLUICE_OK)
         _exit(1);
     const struct versions_options shard = {.group = 7, .epoch = 3, .store = store, .hot_bytes_max = 1 << 20};
     if (versions_create(&shard, &versions) != SLUICE_OK)

@@ -329,10 +329,10 @@ static void run(enum twin_kind kind, uint64_t hot_bytes_max, int steps)
 {
     struct model *self = calloc(1, sizeof(*self));
     random_seed(&self->random, test_seed(twin_name(kind)));
-    twin_open_at(&self->twin, kind, 1);
+    twin_open(&self->twin, kind);
     if (hot_bytes_max != 0) {
         twin_close(&self->twin);
-        twin_open_at(&self->twin, TWIN_STORED, 1);
+        twin_open(&self->twin, TWIN_STORED);
         versions_destroy(self->twin.versions);
         const struct versions_options options = {
             .group = 7, .epoch = 3, .store = self->twin.store, .hot_bytes_max = hot_bytes_max};
@@ -340,8 +340,6 @@ static void run(enum twin_kind kind, uint64_t hot_bytes_max, int steps)
     }
     for (int step = 0; step < steps && self->count + 5 < MODEL_MAX; step++) {
         uint64_t what = random_below(&self->random, 100);
-        if (step == steps / 3 && self->twin.store != NULL)
-            cr_assert_eq(store_use_format(self->twin.store, release_formats_latest()->store), SLUICE_OK);
         if (what < 40)
             apply(self);
         else if (what < 80)

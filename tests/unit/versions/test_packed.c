@@ -10,14 +10,11 @@
 
 TestSuite(packed, .timeout = 240);
 
-static void work_across_an_upgrade(uint64_t cache_bytes)
+static void work_at_random(uint64_t cache_bytes)
 {
-    packed_begin(COLD_FORMAT_VALUES, cache_bytes);
+    packed_begin(cache_bytes);
     packed.disorder = true;
     packed_put(0, KEYS, 5);
-    packed_work(15);
-    cr_assert_eq(packed_take_census((struct slice){0}).records['G'], 0);
-    packed_use_format(COLD_FORMAT_PACKED);
     packed_work(90 / FEWER_WITH_TSAN);
     packed_compare_entries();
     /* When one entry has replaced everything, no other record is left. */
@@ -33,21 +30,21 @@ static void work_across_an_upgrade(uint64_t cache_bytes)
     packed_end();
 }
 
-Test(packed, random_work_with_crashes_agrees_across_an_upgrade)
+Test(packed, random_work_with_crashes_agrees_with_the_reference)
 {
-    work_across_an_upgrade(0);
+    work_at_random(0);
 }
 
 Test(packed, the_same_without_caches)
 {
-    work_across_an_upgrade(1);
+    work_at_random(1);
 }
 
 /* ---- Single promises ---- */
 
 Test(packed, readings_of_slow_sensors_settle_at_24_bytes)
 {
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     for (uint64_t reading = 1; reading <= (uint64_t)100 * KEYS; reading++) {
         packed_put(reading, 1, 5);
         packed_catch_up();
@@ -65,7 +62,7 @@ Test(packed, readings_of_slow_sensors_settle_at_24_bytes)
 
 Test(packed, removed_values_leave_their_pages_and_blocks)
 {
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put_row(10, 16);
     packed_put_row(40, KIB);
     cr_assert(packed_copies_of(3) == 2 && packed_copies_of(4) == 2 &&
@@ -89,7 +86,7 @@ Test(packed, removed_values_leave_their_pages_and_blocks)
 Test(packed, a_crash_leaves_no_sweep_without_the_entry_that_allowed_it)
 {
     struct cold_state state;
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     struct versions *versions = packed.stored.versions;
     packed_put_row(1, 16);
     packed_put_row(1, 16);
@@ -124,7 +121,7 @@ Test(packed, an_unfinished_snapshot_of_a_lost_history_replaces_no_later_write)
     struct dedup_record records[] = {{.key = {1}, .revision = 10, .second = 1},
                                      {.key = {2}, .revision = 12, .second = 1}};
     struct dedup_record got;
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put(0, KEYS, 5);
     while (packed.last < 300)
         packed_write_burst();
@@ -146,7 +143,7 @@ Test(packed, an_unfinished_snapshot_of_a_lost_history_replaces_no_later_write)
 
 Test(packed, rewritten_table_blocks_count_toward_the_next_compaction)
 {
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put_row(KEYS, 40);
     packed_purge(0);
     packed_tidy();
@@ -159,7 +156,7 @@ Test(packed, only_a_start_searches_for_untidy_spans)
 {
     cold_key key;
     char *failure = NULL;
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put_row(10, 16);
     rocksdb_put(packed.stored.store->cold.db, packed.stored.store->write_options, (const char *)key,
                 span_key(key, 'H', packed.stored.versions->group, ENTRIES_MAX), "", 1, &failure);
@@ -176,17 +173,13 @@ Test(packed, only_a_start_searches_for_untidy_spans)
 Test(packed, idempotency_records_are_found_in_both_formats_and_after_a_second_delivery)
 {
     struct dedup_record records[40] = {0}, got[40];
-    packed_begin(COLD_FORMAT_VALUES, 0);
+    packed_begin_old("idempotency-4", 0); /* has the first ten */
     struct versions *versions = packed.stored.versions;
     cr_assert_eq(dedup_advance(versions, 1), SLUICE_OK);
     for (uint8_t i = 0; i < 40; i++)
         records[i] = (struct dedup_record){.key = {i, 1}, .revision = i + 1u, .version = i, .second = 1};
-    cr_assert_eq(dedup_ingest(versions, records, 18), SLUICE_OK);
-    for (uint32_t i = 0; i < 40; i++) {
-        if (i == 10) {
-            packed_use_format(COLD_FORMAT_PACKED);
-            cr_assert_eq(dedup_ingest(versions, records + 10, 20), SLUICE_OK);
-        }
+    cr_assert_eq(dedup_ingest(versions, records + 10, 20), SLUICE_OK);
+    for (uint32_t i = 10; i < 40; i++) {
         cr_assert_eq(dedup_add(versions, &records[i]), SLUICE_OK);
         packed_put(0, 1, 5);
         packed_catch_up();
@@ -199,14 +192,14 @@ Test(packed, idempotency_records_are_found_in_both_formats_and_after_a_second_de
         cr_assert_eq(dedup_read(versions, i + 1, i + 11, got, &count), SLUICE_OK);
         cr_assert(count == MIN(11, 40 - i) && memcmp(got, records + i, count * sizeof(*got)) == 0);
     }
-    cr_assert_lt(packed_take_census((struct slice){0}).records['K'], 40 + 18 + 5);
+    cr_assert_leq(packed_take_census((struct slice){0}).records['K'], 40 + 10 + 5);
     packed_end();
 }
 
 Test(packed, a_key_that_is_written_while_idempotency_records_expire_passes_the_key_filter)
 {
     cold_key prefix;
-    packed_begin(COLD_FORMAT_VALUES, 0);
+    packed_begin(0);
     struct versions *versions = packed.stored.versions;
     struct key_filter *filter = packed.stored.store->cold.filter;
     const struct slice name = {prefix, cold__index_prefix(prefix, versions->group, packed_key_of(1))};

@@ -25,7 +25,7 @@ static int read_uncached(void *context, int handle, uint64_t offset, void *data,
 
 Test(packed_faults, another_thread_waits_for_the_disk)
 {
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put_row(40, KIB);
     packed.device.read = read_uncached;
     twin_settle(&packed.stored);
@@ -109,11 +109,11 @@ static void reopen_with_many_tables(void)
 static void compare_with_misses(void)
 {
     uint32_t deferred = 0;
-    packed_begin(COLD_FORMAT_VALUES, 1);
+    packed_begin_old("crashed-4", 1);
     packed.disorder = true;
     for (uint32_t round = 0; round < 6; round++) {
         if (round == 2)
-            packed_use_format(COLD_FORMAT_PACKED);
+            packed_allow_conversion();
         packed_work(4);
         packed_tidy();
         store__flush_now(packed.stored.store);
@@ -144,8 +144,8 @@ Test(packed_faults, a_deferred_blob_starts_no_search_for_a_corrupt_one)
 {
     struct versions_fetch *fetch = NULL;
     uint64_t next = 0;
-    packed_begin(COLD_FORMAT_VALUES, 1);
-    packed_put(0, 1, 2 * KIB);
+    packed_begin(1);
+    packed_put(0, 10, 5);
     packed_catch_up();
     packed_tidy();
     store__flush_now(packed.stored.store);
@@ -180,7 +180,7 @@ static void expect_corrupt(uint64_t mask)
 
 static void corrupt_and_repair(uint32_t size)
 {
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put_row(40, size);
     corrupt_in_file(1, 0);
     corrupt_in_file(7, 30);
@@ -212,7 +212,7 @@ Test(packed_faults, a_flipped_bit_in_a_batch_of_readings_costs_one_entry)
 {
     char pattern[96];
     glob_t blobs;
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     for (uint32_t i = 0; i < 40; i++)
         packed_put(0, i == 0 ? 10 : 1, 5);
     packed_tidy();
@@ -274,7 +274,7 @@ static void retain_from(uint64_t revision)
 /* A purge cannot find what retention has removed from the index. */
 Test(packed_faults, further_changes_do_not_postpone_the_rewrite_of_a_block_with_a_removed_value)
 {
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put_row(10, 16);
     packed_put_row(10, 16);
     retain_from(11);
@@ -295,7 +295,7 @@ static uint64_t nearly_nothing(const char *path, uint64_t *total)
 
 Test(packed_faults, a_purge_rewrites_its_blocks_on_a_full_disk_and_adds_nothing)
 {
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put_row(10, 16);
     for (int i = 0; i < 12; i++) /* more than may be rewritten between two compactions */
         packed_put_row(50, 4 * KIB);
@@ -317,11 +317,11 @@ Test(packed_faults, a_purge_rewrites_its_blocks_on_a_full_disk_and_adds_nothing)
 
 static void drop_behind_unreadable(char kind)
 {
-    packed_begin(COLD_FORMAT_PACKED, 0);
-    packed_put(0, 2, 5000);
+    packed_begin(0);
+    packed_put(0, 2, 20001); /* too long for a block, and too repetitive for a value file */
     packed_put_row(10, 16);
     packed_put_row(40, KIB);
-    packed_put_row(40, 5000);
+    packed_put_row(40, 20001);
     struct record record = last_record(kind);
     flip_record(&record);
     twin_settle(&packed.stored);
@@ -348,7 +348,7 @@ Test(packed_faults, a_batch_goes_once_its_count_is_readable_again)
 Test(packed_faults, a_block_whose_extent_is_unreadable_is_freed_without_a_restart)
 {
     uint64_t freed = 0;
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put_row(40, KIB);
     packed_put_row(40, 5);
     twin_settle(&packed.stored);
@@ -365,7 +365,7 @@ Test(packed_faults, an_unreadable_pack_of_idempotency_records_costs_no_later_rec
 {
     struct dedup_record records[10], got[10];
     struct record pack = {0};
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     struct versions *versions = packed.stored.versions;
     cr_assert_eq(dedup_advance(versions, 1), SLUICE_OK);
     for (uint8_t i = 0; i < 10; i++) {
@@ -391,7 +391,7 @@ Test(packed_faults, an_unreadable_pack_of_idempotency_records_costs_no_later_rec
 Test(packed_faults, the_extents_of_a_scattered_batch_stay_in_the_tables_and_go_with_it)
 {
     uint64_t freed = 0;
-    packed_begin(COLD_FORMAT_PACKED, 0);
+    packed_begin(0);
     packed_put_row(1, 5);
     struct store *store = packed.stored.store;
     packed_put(0, KEYS, VALUE_BYTES_MIN);

@@ -38,12 +38,6 @@ static uint8_t *put_long(struct twin *twin, uint64_t number)
     return value;
 }
 
-static void open_with_pieces(struct twin *twin)
-{
-    twin_open_at(twin, TWIN_REOPENED, 1);
-    cr_assert_eq(store_use_format(twin->store, COLD_FORMAT_PIECES), SLUICE_OK);
-}
-
 static uint32_t pieces_held(const struct twin *twin)
 {
     const struct cold *cold = &twin->store->cold;
@@ -124,7 +118,7 @@ Test(pieces, a_part_of_a_long_value_is_read_without_the_rest, .timeout = 60)
                                         {5, PIECE * 3}, {BYTES - 1, 1},    {BYTES - PIECE * 2, PIECE * 2}};
     struct twin twin;
     struct version version;
-    open_with_pieces(&twin);
+    twin_open_without_files(&twin);
     uint8_t *value = put_long(&twin, 1);
     twin_settle(&twin);
     cr_assert_eq(pieces_held(&twin), BYTES / PIECE + 1);
@@ -159,7 +153,7 @@ Test(pieces, who_can_wait_is_told_to_while_a_thread_reads, .timeout = 60)
 {
     struct twin twin;
     struct version version, same;
-    open_with_pieces(&twin);
+    twin_open_without_files(&twin);
     uint8_t *first = put_long(&twin, 1), *second = put_long(&twin, 2);
     twin_put(&twin, "small", 1, "text");
     twin_settle(&twin);
@@ -194,7 +188,7 @@ Test(pieces, what_nobody_waits_for_any_more_is_let_go, .timeout = 60)
 {
     struct twin twin;
     struct version version;
-    open_with_pieces(&twin);
+    twin_open_without_files(&twin);
     for (uint64_t number = 1; number <= 6; number++)
         free(put_long(&twin, number));
     twin_settle(&twin);
@@ -218,42 +212,13 @@ Test(pieces, what_nobody_waits_for_any_more_is_let_go, .timeout = 60)
     twin_close(&twin);
 }
 
-Test(pieces, what_an_earlier_release_wrote_whole_is_read_as_ever, .timeout = 60)
-{
-    struct twin twin;
-    struct version version;
-    twin_open_at(&twin, TWIN_REOPENED, 1);
-    uint8_t *first = put_long(&twin, 1);
-    twin_drain(&twin);
-    cr_assert_eq(pieces_held(&twin), 0, "an earlier release can still read all that is there");
-    cr_assert_eq(store_use_format(twin.store, COLD_FORMAT_PIECES), SLUICE_OK);
-    uint8_t *second = put_long(&twin, 2);
-    twin_settle(&twin);
-    cr_assert_eq(pieces_held(&twin), BYTES / PIECE + 1);
-    uint8_t *third = put_long(&twin, 3);
-    twin_settle(&twin);
-    cr_assert_eq(pieces_held(&twin), 2 * (BYTES / PIECE + 1), "the format is known after a start");
-    cr_assert_eq(read_patiently(&twin, 10, 10, 1, &version), SLUICE_OK);
-    expect_whole(&version, first);
-    cr_assert_eq(read_patiently(&twin, 10, 10, 2, &version), SLUICE_OK);
-    expect_part(&version, second, 10, 10);
-    cr_assert_eq(versions_by_version(twin.versions, slice_of("film"), 1, true, &version), SLUICE_OK);
-    expect_whole(&version, first);
-    cr_assert_eq(versions_by_version(twin.versions, slice_of("film"), 2, true, &version), SLUICE_OK);
-    expect_whole(&version, second);
-    twin_close(&twin);
-    free(first);
-    free(second);
-    free(third);
-}
-
 Test(pieces, a_damaged_piece_is_reported_never_served_and_can_be_mended, .timeout = 60)
 {
     struct twin twin;
     struct version version;
     struct entry entry;
     uint8_t wrong[1000] = {0};
-    open_with_pieces(&twin);
+    twin_open_without_files(&twin);
     uint8_t *value = put_long(&twin, 1);
     free(put_long(&twin, 2));
     twin_settle(&twin);
@@ -305,7 +270,7 @@ Test(pieces, they_go_with_the_version_that_retention_drops, .timeout = 60)
 {
     struct twin twin;
     struct version version;
-    open_with_pieces(&twin);
+    twin_open_without_files(&twin);
     for (uint64_t number = 1; number <= 3; number++)
         free(put_long(&twin, number));
     uint8_t *last = put_long(&twin, 4);
@@ -324,7 +289,7 @@ Test(pieces, a_part_can_span_a_long_value_and_its_delta, .timeout = 60)
 {
     struct twin twin;
     struct version version;
-    open_with_pieces(&twin);
+    twin_open_without_files(&twin);
     uint8_t *value = put_long(&twin, 1);
     struct wire_delta delta = {.codec = WIRE_CODEC_APPEND,
                                .state = WIRE_DELTA_SETTLED,
@@ -370,7 +335,7 @@ Test(pieces, long_deltas_are_read_by_the_thread_too_all_at_once, .timeout = 60)
     enum { PARTS = 6 };
     struct twin twin;
     struct version version;
-    open_with_pieces(&twin);
+    twin_open_without_files(&twin);
     uint8_t *whole = realloc(put_long(&twin, 1), PARTS * BYTES);
     uint32_t size = BYTES, sizes[PARTS + 1] = {0, BYTES};
     cr_assert_not_null(whole);
@@ -430,7 +395,7 @@ Test(pieces, a_range_of_an_appended_value_is_not_built_whole, .timeout = 60)
 {
     static const uint32_t added[] = {5, 0, 70000, BYTES, 1, BYTES};
     struct twin twin;
-    open_with_pieces(&twin);
+    twin_open_without_files(&twin);
     uint8_t *whole = realloc(put_long(&twin, 1), 4 * BYTES);
     uint32_t size = BYTES;
     cr_assert_not_null(whole);
@@ -470,7 +435,7 @@ Test(pieces, a_list_reads_no_long_value_that_it_does_not_show, .timeout = 60)
     struct twin twin;
     const struct versions_manner patient = {0};
     int seen = 0, waits = 0;
-    open_with_pieces(&twin);
+    twin_open_without_files(&twin);
     free(put_long(&twin, 1));
     uint64_t then = twin.time;
     free(put_long(&twin, 2));

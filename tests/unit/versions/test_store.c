@@ -56,7 +56,6 @@ static struct store *open_store_with(const struct store_options *options)
     struct store *store = NULL;
     char error[512] = "";
     cr_assert_eq(store_open(options, &store, error, sizeof(error)), SLUICE_OK, "%s", error);
-    cr_assert_eq(store_use_format(store, release_formats_latest()->store), SLUICE_OK);
     return store;
 }
 
@@ -578,7 +577,7 @@ Test(store, a_time_is_found_without_reading_large_values)
     uint8_t *value = malloc(LARGE);
     for (size_t i = 0; i < LARGE; i++)
         value[i] = (uint8_t)random_next(&random);
-    twin_open_at(&twin, TWIN_REOPENED, 1); /* with blob files */
+    twin_open_without_files(&twin);
     for (uint64_t i = 1; i <= 100; i++) {
         const struct twin_put put = {
             .key = "film", .value = value, .value_size = i % 3 == 0 ? 10 : LARGE, .version = i};

@@ -83,10 +83,10 @@ Test(sweep_marks, a_stream_under_retention_leaves_no_key_behind, .timeout = 60)
 {
     static const uint8_t frame[COLD_MARK_BYTES];
     struct twin twin;
-    uint64_t count = 0, keys[3];
-    twin_open_at(&twin, TWIN_REOPENED, COLD_FORMAT_VALUES);
+    uint64_t count = 0, first_keys = 0;
+    twin_open(&twin, TWIN_REOPENED);
     const uint64_t pinned = twin_put(&twin, "settings", 1, "stays");
-    for (uint64_t round = 0; round < 3; round++) {
+    for (uint64_t round = 0; round < 6; round++) {
         put_more(&twin, &count);
         put_more(&twin, &count);
         for (uint64_t i = 1; i <= 3; i++) {
@@ -97,9 +97,11 @@ Test(sweep_marks, a_stream_under_retention_leaves_no_key_behind, .timeout = 60)
         twin_drain(&twin);
         twin_keep_newest(&twin, 1);
         twin_settle(&twin);
-        keys[round] = keys_in_store(&twin);
+        const uint64_t keys = keys_in_store(&twin);
+        first_keys = round == 0 ? keys : first_keys;
+        /* The last entries can lie in one more span, which has a directory and a block. */
+        cr_assert_leq(keys, first_keys + 2, "%d keys in round %d", (int)keys, (int)round);
     }
-    cr_assert(keys[1] == keys[0] && keys[2] == keys[0], "%d, %d, %d", (int)keys[0], (int)keys[1], (int)keys[2]);
     /* A search by time still finds the entries that are left: the last reading, and the last frame. */
     const uint64_t last = versions_applied(twin.versions, NULL);
     const uint64_t cases[][2] = {

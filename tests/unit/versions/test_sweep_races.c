@@ -86,7 +86,7 @@ static const char history[] = "bb.cCB.aaaaa.c.";
 #define HELD    9u  /* a hold keeps the state at this revision */
 #define RULED   12u /* up to this revision, retention keeps one version of each key and no tombstone */
 
-static const char *first_value = "value";
+static const char *first_value = "value", *other_value;
 
 static void fill_and_hold_back(struct twin *twin)
 {
@@ -98,7 +98,7 @@ static void fill_and_hold_back(struct twin *twin)
         if (*letter == '.')
             cr_assert_eq(twin_apply(twin, twin->time + TIME_STEP, NULL, 0, NULL, 0), SLUICE_OK);
         else if (*letter == key[0])
-            (void)twin_put(twin, key, ++numbers[key[0] - 'a'], letter == history ? first_value : "value");
+            (void)twin_put(twin, key, ++numbers[key[0] - 'a'], letter == history ? first_value : other_value);
         else
             (void)twin_delete(twin, key, ++numbers[key[0] - 'a']);
     }
@@ -176,23 +176,21 @@ static bool race_once(struct twin *twin, read_function *read, uint64_t argument,
 }
 
 /* The answer is the one from before the deletions or the one from after them, and no corruption is logged. */
-static unsigned race_in(uint32_t format, read_function *read, uint64_t arguments)
+static void race(read_function *read, uint64_t arguments)
 {
     struct twin twin;
     unsigned races = 0;
-    twin_open_at(&twin, TWIN_EVICTED, format);
-    for (uint64_t argument = 0; argument < arguments; argument++)
-        for (unsigned look = 1; race_once(&twin, read, argument, look); look++)
+    static char beyond_page[PAGE_COPY_BYTES_MAX + 2];
+    memset(beyond_page, 'v', sizeof(beyond_page) - 1);
+    twin_open(&twin, TWIN_EVICTED);
+    for (uint64_t i = 0; i < 2 * arguments; i++) {
+        other_value = i < arguments ? "value" : beyond_page; /* a value in a page can take a single look */
+        for (unsigned look = 1; race_once(&twin, read, i % arguments, look); look++)
             races++;
+    }
     cr_assert_eq(errors_logged, 0);
+    cr_assert_gt(races, 0);
     twin_close(&twin);
-    return races;
-}
-
-static void race(read_function *read, uint64_t arguments)
-{
-    cr_assert_gt(race_in(COLD_FORMAT_PIECES, read, arguments), 0);
-    (void)race_in(COLD_FORMAT_PACKED, read, arguments); /* some reads take a single look at a page */
 }
 
 /* Six arguments in a row give each key with and without its value. */
@@ -335,7 +333,7 @@ Test(sweep_races, a_search_by_time_bisects_the_swept_versions)
 {
     struct twin twin;
     struct version version;
-    twin_open_at(&twin, TWIN_EVICTED, COLD_FORMAT);
+    twin_open(&twin, TWIN_EVICTED);
     for (uint64_t number = 1; number <= 1024; number++) {
         (void)twin_put(&twin, "sensor", number, "reading");
         twin_drain(&twin);

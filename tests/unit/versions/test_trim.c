@@ -122,7 +122,7 @@ static void write_every_way(uint32_t size)
 
 Test(trim, every_size_and_way_of_writing_frees_its_bytes)
 {
-    packed_begin(COLD_FORMAT_TRIMMED, 0);
+    packed_begin(0);
     for (size_t edge = 0; edge < EDGES; edge++)
         for (uint32_t size = edges[edge]; size <= edges[edge] + 3; size += size == edges[edge] ? 2 : 1) {
             write_every_way(size);
@@ -136,7 +136,7 @@ Test(trim, every_size_and_way_of_writing_frees_its_bytes)
 
 Test(trim, sections_are_repaired_and_trimmed_and_go_with_their_last_version)
 {
-    packed_begin(COLD_FORMAT_TRIMMED, 0);
+    packed_begin(0);
     packed_put(0, 40, 5001);
     packed_tidy();
     const uint64_t sections = packed_take_census(slice_of(TYPE)).records['B'];
@@ -163,40 +163,33 @@ Test(trim, sections_are_repaired_and_trimmed_and_go_with_their_last_version)
     packed_end();
 }
 
-static void upgrade_from(uint32_t format)
+static void upgrade_from(const char *name)
 {
-    packed_begin(format, 0);
-    for (uint32_t edge = 0; edge < EDGES; edge++) {
-        packed_put(4ull * edge, 2, edges[edge] + 2);
-        packed_put(4ull * edge, 1, 5);
-        put_run(4 * edge + 2, 1, 5, edges[edge] + 2);
-        put_run(4 * edge + 3, 1, edges[edge] + 2, 5000);
-    }
-    keep_newest();
-    packed_use_format(COLD_FORMAT_TRIMMED);
+    packed_begin_old(name, 0);
+    packed_allow_conversion();
     packed_compare_entries();
     check_bytes();
     packed_end();
 }
 
-Test(trim, a_store_of_level_4_gets_its_space_back)
+Test(trim, a_store_of_format_4_gets_its_space_back)
 {
-    upgrade_from(COLD_FORMAT_VALUES);
+    upgrade_from("expired-4");
 }
 
-Test(trim, a_store_of_level_5_gets_its_space_back)
+Test(trim, a_store_of_format_5_gets_its_space_back)
 {
-    upgrade_from(COLD_FORMAT_PACKED);
+    upgrade_from("expired-5");
 }
 
 Test(trim, random_work_with_crashes_and_snapshots_agrees_with_the_reference)
 {
-    packed_begin(COLD_FORMAT_PACKED, 1);
+    packed_begin_old("crashed-5", 1);
     packed_put(0, KEYS, 5);
     for (uint32_t round = 0; round < 60 / FEWER_WITH_TSAN; round++) {
         const uint64_t first = packed.last + 1;
         if (round == 5)
-            packed_use_format(COLD_FORMAT_TRIMMED);
+            packed_allow_conversion();
         for (int i = 0; i < 6; i++)
             put_run(packed_below(12), 1 + (uint32_t)packed_below(4),
                     edges[packed_below(EDGES - 1)] + (uint32_t)packed_below(4),
@@ -226,7 +219,7 @@ static uint32_t stored_size(uint64_t revision)
 
 Test(trim, outboxes_stay_until_the_log_is_compacted_as_the_store_asks)
 {
-    packed_begin(COLD_FORMAT_TRIMMED, 0);
+    packed_begin(0);
     for (uint32_t key = 0; key < 20; key++)
         put_run(key, 1, 5, KIB * KIB + 1);
     packed_tidy();
@@ -242,7 +235,7 @@ Test(trim, outboxes_stay_until_the_log_is_compacted_as_the_store_asks)
 
 Test(trim, a_small_loss_rewrites_a_long_batch_only_at_a_purge_even_after_a_crash)
 {
-    packed_begin(COLD_FORMAT_TRIMMED, 0);
+    packed_begin(0);
     packed_put(0, KEYS, 2000);
     packed_put(7, 1, 5);
     keep_newest();
@@ -258,7 +251,7 @@ Test(trim, a_small_loss_rewrites_a_long_batch_only_at_a_purge_even_after_a_crash
 Test(trim, long_values_that_stay_are_not_copied)
 {
     struct value_extent before, after;
-    packed_begin(COLD_FORMAT_TRIMMED, 0);
+    packed_begin(0);
     const struct cold *cold = &packed.stored.store->cold;
     packed_put(0, 3, 20 * KIB);
     packed_put(0, 1, 5);
@@ -273,7 +266,7 @@ Test(trim, long_values_that_stay_are_not_copied)
 Test(trim, a_repair_takes_either_form_but_none_that_lacks_what_the_replica_needs)
 {
     struct entry trimmed;
-    packed_begin(COLD_FORMAT_TRIMMED, 0);
+    packed_begin(0);
     struct versions *versions = packed.stored.versions;
     put_run(0, 2, 6000, 30000);
     packed_put(0, 1, 5);
@@ -295,7 +288,7 @@ Test(trim, a_repair_takes_either_form_but_none_that_lacks_what_the_replica_needs
 
 Test(trim, a_volatile_shard_frees_outboxes_and_expired_values_too)
 {
-    packed_begin(COLD_FORMAT_TRIMMED, 0);
+    packed_begin(0);
     put_run(0, 1, 6, 100 * KIB);
     packed_put(1, 4, 10 * KIB);
     packed_put(1, 3, 5);

@@ -66,12 +66,6 @@ static enum sluice_status read_noise(const struct store *store, const char *key,
     return SLUICE_OK;
 }
 
-static void open_with_files(struct twin *twin)
-{
-    twin_open_at(twin, TWIN_REOPENED, 1);
-    cr_assert_eq(store_use_format(twin->store, COLD_FORMAT_VALUES), SLUICE_OK);
-}
-
 static bool has_extent(const struct twin *twin, uint64_t revision)
 {
     struct value_extent extent;
@@ -120,18 +114,13 @@ static struct store *open_after_crash(const struct twin *twin, char path[64])
     return store;
 }
 
-Test(value_files, take_only_large_values_that_do_not_compress_and_only_from_their_format_on)
+Test(value_files, take_only_large_values_that_do_not_compress)
 {
     static uint8_t text[FRAME];
     struct twin twin;
-    twin_open_at(&twin, TWIN_REOPENED, 1);
-    cr_assert_eq(store_use_format(twin.store, COLD_FORMAT_PIECES), SLUICE_OK);
-    put_noise(&twin, "camera", 1, FRAME);
-    twin_drain(&twin);
-    cr_assert_eq(file_count(twin.path), 0, "the previous release can still read the store");
-    cr_assert_eq(store_use_format(twin.store, COLD_FORMAT_VALUES), SLUICE_OK);
-    const uint32_t sizes[] = {0, FRAME, VALUE_BYTES_MIN - 1, VALUE_BYTES_MIN, COLD_PIECE_BYTES - 9, LONG};
-    for (uint64_t number = 2; number <= 5; number++)
+    twin_open(&twin, TWIN_REOPENED);
+    const uint32_t sizes[] = {0, 100, VALUE_BUNDLE_BYTES_MIN - 100, VALUE_ALONE_BYTES_MIN, COLD_PIECE_BYTES - 9, LONG};
+    for (uint64_t number = 1; number <= 5; number++)
         put_noise(&twin, "camera", number, sizes[number]);
     for (size_t i = 0; i < sizeof(text); i++)
         text[i] = (uint8_t)('a' + i % 23);
@@ -150,7 +139,7 @@ Test(value_files, any_range_of_a_long_value_is_read_and_a_frame_needs_no_thread)
     struct random random;
     struct version version;
     random_seed(&random, test_seed("value_files"));
-    open_with_files(&twin);
+    twin_open(&twin, TWIN_REOPENED);
     put_noise(&twin, "film", 1, LONG);
     put_noise(&twin, "camera", 1, FRAME);
     twin_settle(&twin);
@@ -177,7 +166,7 @@ Test(value_files, a_flipped_bit_a_short_file_and_a_missing_file_are_corrupt_unti
 {
     struct twin twin;
     struct entry entry;
-    open_with_files(&twin);
+    twin_open(&twin, TWIN_REOPENED);
     put_noise(&twin, "camera", 1, FRAME);
     cr_assert_eq(versions_entry(twin.versions, 1, &entry), SLUICE_OK);
     for (int kind = 0; kind < 3; kind++) {
@@ -216,7 +205,7 @@ Test(value_files, retention_frees_blocks_between_live_values_and_a_crash_brings_
     struct twin twin;
     char crashed[64];
     uint64_t freed = 0;
-    open_with_files(&twin);
+    twin_open(&twin, TWIN_REOPENED);
     for (uint64_t number = 1; number <= 10; number++) {
         put_noise(&twin, "camera", number, FRAME);
         if (number == 4)
@@ -279,7 +268,7 @@ Test(value_files, what_a_crash_cut_off_and_an_erased_group_leave_the_disk)
 {
     struct twin twin;
     char crashed[64];
-    open_with_files(&twin);
+    twin_open(&twin, TWIN_REOPENED);
     put_noise(&twin, "camera", 1, FRAME);
     twin_drain(&twin);
     store__flush_now(twin.store);
@@ -301,7 +290,7 @@ Test(value_files, what_a_crash_cut_off_and_an_erased_group_leave_the_disk)
 Test(value_files, a_read_that_began_before_the_deletion_keeps_its_value)
 {
     struct twin twin;
-    open_with_files(&twin);
+    twin_open(&twin, TWIN_REOPENED);
     put_noise(&twin, "camera", 1, FRAME);
     put_noise(&twin, "camera", 2, FRAME);
     twin_drain(&twin);
@@ -321,7 +310,7 @@ Test(value_files, a_corrupt_extent_frees_nothing)
     cold_key key;
     char *failure = NULL;
     uint64_t freed = 0;
-    open_with_files(&twin);
+    twin_open(&twin, TWIN_REOPENED);
     put_noise(&twin, "camera", 1, FRAME);
     twin_drain(&twin);
     log_set_level(LOG_LEVEL_NONE);
@@ -332,7 +321,7 @@ Test(value_files, a_corrupt_extent_frees_nothing)
     cr_assert_null(failure);
     cr_assert_eq(values_collect(twin.store, &freed), SLUICE_CORRUPT);
     cr_assert_geq(disk_bytes(twin.path), FRAME);
-    cr_assert_eq(read_noise(twin.store, "camera", 1, FRAME), SLUICE_CORRUPT);
+    cr_assert_eq(read_noise(twin.store, "camera", 1, FRAME), SLUICE_OK, "the entry's layout still finds it");
     twin_close(&twin);
 }
 
@@ -341,7 +330,7 @@ Test(value_files, a_start_notices_a_file_that_is_missing_or_short)
     for (int missing = 0; missing < 2; missing++) {
         struct twin twin;
         char path[PATH_MAX];
-        open_with_files(&twin);
+        twin_open(&twin, TWIN_REOPENED);
         put_noise(&twin, "camera", 1, FRAME);
         twin_drain(&twin);
         log_set_level(LOG_LEVEL_NONE);
@@ -358,7 +347,7 @@ Test(value_files, a_write_that_fails_goes_to_rocksdb_and_nothing_is_lost)
 {
     struct twin twin;
     struct rlimit before;
-    open_with_files(&twin);
+    twin_open(&twin, TWIN_REOPENED);
     log_set_level(LOG_LEVEL_NONE);
     put_noise(&twin, "camera", 1, FRAME);
     twin_drain(&twin);
@@ -384,7 +373,7 @@ Test(value_files, collections_beside_writes_free_no_live_block)
     uint64_t latest[4] = {0};
     uint32_t sizes[4] = {0};
     random_seed(&random, test_seed("value_files"));
-    open_with_files(&twin);
+    twin_open(&twin, TWIN_REOPENED);
     for (int step = 0; step < 300 / FEWER_WITH_TSAN; step++) {
         const uint64_t which = random_next(&random) % 4, what = random_next(&random) % 100;
         const char key[] = {(char)('a' + which), 0};
@@ -430,7 +419,6 @@ static bool survive_failure(uint64_t seed, uint64_t step, uint64_t failures, int
     twin.value_device = &device;
     twin_directory(twin.path);
     twin_reopen(&twin);
-    cr_assert_eq(store_use_format(twin.store, failures == 1 ? COLD_FORMAT_VALUES : COLD_FORMAT), SLUICE_OK);
     value_disk_fail(disk, step, failures, error);
     write_and_collect(&twin);
     const bool failed = value_disk_failed(disk);

@@ -6,6 +6,7 @@
 #include "core/base/log/log.h"
 #include "core/versions/wal/wal__.h"
 #include "disk.h"
+#include "old.h"
 #include "twin.h"
 
 #define GROUPS        (WAL_BEHIND_MAX + 4)
@@ -70,14 +71,13 @@ static void open_log(struct log *self)
     cr_assert_eq(wal_open(&options, see, self, &self->wal, error, sizeof(error)), SLUICE_OK, "%s", error);
 }
 
-static struct log *create(uint32_t format, struct random *random)
+static struct log *create(struct random *random)
 {
     struct log *self = calloc(1, sizeof(*self));
     disk_init(&self->disk, SEGMENT_BYTES, random);
     log_set_level(LOG_LEVEL_NONE);
     self->ballot = 1;
     open_log(self);
-    wal_use_format(self->wal, format);
     return self;
 }
 
@@ -134,7 +134,7 @@ static uint64_t durable(struct log *self, uint32_t group)
 Test(wal_slices, another_group_passes_a_large_entry_and_its_own_group_does_not)
 {
     enum sluice_status error;
-    struct log *log = create(WAL_FORMAT_SLICES, NULL);
+    struct log *log = create(NULL);
     uint64_t large = put(log, 0, LARGE), behind = put(log, 0, SMALL);
     put_words(log, WAL_CEILING, 0);
     for (unsigned i = 0; i < LARGE / SLICE_BYTES; i++) {
@@ -158,7 +158,7 @@ Test(wal_slices, promises_and_forgetting_wait_for_a_large_entry)
 {
     const enum wal_record_type types[] = {WAL_PROMISE, WAL_FORGET};
     for (unsigned i = 0; i < 2; i++) {
-        struct log *log = create(WAL_FORMAT_SLICES, NULL);
+        struct log *log = create(NULL);
         uint64_t large = put(log, 0, LARGE), word = put_words(log, types[i], 1);
         while (wal_step(log->wal))
             cr_assert_eq(durable(log, 1) >= word, durable(log, 0) >= large);
@@ -170,7 +170,7 @@ Test(wal_slices, promises_and_forgetting_wait_for_a_large_entry)
 Test(wal_slices, a_progress_mark_waits_for_a_large_entry_and_holds_back_no_small_one)
 {
     const uint32_t marks = WAL_MARK_GROUP | 1;
-    struct log *log = create(WAL_FORMAT_SLICES, NULL);
+    struct log *log = create(NULL);
     uint64_t large = put(log, 0, LARGE), mark = put_words(log, WAL_PROMISE, marks), small = put(log, 1, SMALL);
     cr_assert(wal_step(log->wal));
     cr_assert_eq(durable(log, 1), small);
@@ -181,19 +181,44 @@ Test(wal_slices, a_progress_mark_waits_for_a_large_entry_and_holds_back_no_small
     destroy(log);
 }
 
-Test(wal_slices, an_earlier_format_has_no_slices)
+static void add_segment(void *arg, const struct old_item *item)
 {
-    struct log *log = create(WAL_FORMAT_SLICES - 1, NULL);
-    uint64_t large = put(log, 0, LARGE);
-    cr_assert(wal_step(log->wal));
-    cr_assert_eq(durable(log, 0), large);
-    cr_assert_gt(log->disk.last_size, LARGE);
+    struct disk *disk = arg;
+    disk->segments[disk->count++] =
+        (struct disk_segment){.number = old_number(item->name),
+                              .data = memcpy(malloc(item->value.size), item->value.data, item->value.size),
+                              .size = item->value.size};
+}
+
+static void replay_and_continue(const char *name)
+{
+    struct log *log = calloc(1, sizeof(*log));
+    disk_init(&log->disk, SEGMENT_BYTES, NULL);
+    old_read(name, add_segment, &log->disk);
+    for (uint32_t index = 1; index <= 4; index++)
+        log->sizes[0][index] = log->sizes[1][index] = index % 2 == 1 ? SMALL : LARGE;
+    log->ballot = 1;
+    for (uint64_t last = 4; last <= 6; last++) {
+        open_log(log);
+        cr_assert(log->last[0] == last && log->last[1] == 4 && log->damages == 0);
+        cr_assert_eq(atomic_load(&log->wal->format), WAL_FORMAT);
+        (void)put(log, 0, LARGE);
+        wal_flush(log->wal);
+        crash(log);
+    }
+    open_log(log);
     destroy(log);
+}
+
+Test(wal_slices, a_log_of_an_earlier_format_is_replayed_and_continued_across_crashes)
+{
+    replay_and_continue("wal-1");
+    replay_and_continue("wal-3");
 }
 
 Test(wal_slices, slices_grow_while_no_other_group_writes_and_shrink_when_one_does)
 {
-    struct log *log = create(WAL_FORMAT_SLICES, NULL);
+    struct log *log = create(NULL);
     for (unsigned i = 0; i < 50; i++) {
         put(log, 0, LARGE);
         put(log, 0, SMALL);
@@ -211,7 +236,7 @@ Test(wal_slices, slices_grow_while_no_other_group_writes_and_shrink_when_one_doe
 
 Test(wal_slices, more_groups_and_records_than_the_backlog_holds_wait_their_turn)
 {
-    struct log *log = create(WAL_FORMAT_SLICES, NULL);
+    struct log *log = create(NULL);
     for (uint32_t group = 0; group < GROUPS; group++)
         put(log, group, LARGE);
     for (unsigned i = 0; i < WAL_BACKLOG_MAX + 10; i++)
@@ -225,7 +250,7 @@ Test(wal_slices, more_groups_and_records_than_the_backlog_holds_wait_their_turn)
 
 Test(wal_slices, a_released_entry_whose_first_slices_were_recycled_leaves_its_promise)
 {
-    struct log *log = create(WAL_FORMAT_SLICES, NULL);
+    struct log *log = create(NULL);
     log->ballot = 7;
     put(log, 0, 3 * SEGMENT_BYTES);
     wal_flush(log->wal);
@@ -242,7 +267,7 @@ Test(wal_slices, a_released_entry_whose_first_slices_were_recycled_leaves_its_pr
 
 Test(wal_slices, a_corrupt_slice_is_damage_and_not_a_torn_end)
 {
-    struct log *log = create(WAL_FORMAT_SLICES, NULL);
+    struct log *log = create(NULL);
     log->ballot = 7;
     put(log, 0, 3 * SEGMENT_BYTES);
     wal_flush(log->wal);
@@ -286,11 +311,10 @@ Test(wal_slices, after_power_failures_each_group_has_a_prefix_with_all_that_was_
     struct random random;
     random_seed(&random, test_seed("slices under power failures"));
     for (int run = 0; run < 20 / FEWER_WITH_TSAN + 1; run++) {
-        struct log *log = create(WAL_FORMAT_SLICES, &random);
+        struct log *log = create(&random);
         for (int life = 0; life < 8; life++) {
             uint64_t acknowledged[GROUPS];
             memcpy(acknowledged, log->last, sizeof(acknowledged));
-            wal_use_format(log->wal, WAL_FORMAT_SLICES);
             log->disk.power_lost_at = log->disk.operations + 1 + random_below(&random, 80);
             live(log, &random, acknowledged);
             crash(log);

@@ -40,7 +40,6 @@ static void start(void)
     struct wal_options log = {.thread = true, .values = files};
     cr_assert_eq(wal_device_open_directory(path, 1u << 20, &log.device, error, sizeof(error)), SLUICE_OK);
     cr_assert_eq(wal_open(&log, replay, NULL, &wal, error, sizeof(error)), SLUICE_OK, "%s", error);
-    wal_use_format(wal, release_formats_latest()->log);
 }
 
 static void set_up(void)

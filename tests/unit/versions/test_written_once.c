@@ -9,7 +9,6 @@
 #include "core/versions/versions__.h"
 #include "stack.h"
 
-#define LEVEL       6u
 #define FRAME       UINT64_C(100000)
 #define FRAME_SPACE roundup(FRAME, VALUE_BLOCK_BYTES)
 #define LONG        (2 * COLD_LONG_BYTES + 999u)
@@ -19,7 +18,7 @@ static uint8_t noise[LONG + 4096], zeros[LONG];
 
 static void set_up(void)
 {
-    stack_open(&stack, test_seed("written_once"), LEVEL);
+    stack_open(&stack, test_seed("written_once"));
     for (size_t i = 0; i + sizeof(uint64_t) <= sizeof(noise); i += sizeof(uint64_t))
         memcpy(noise + i, &(uint64_t){random_next(&stack.random)}, sizeof(uint64_t));
 }
@@ -335,14 +334,10 @@ static void take_step(uint32_t step)
 
 Test(written_once, failures_and_power_cuts_lose_no_acknowledged_entry_and_leak_no_block)
 {
-    const uint64_t seed = random_next(&stack.random);
-    stack_close(&stack);
-    stack_open(&stack, seed, LEVEL - 2);
     for (uint32_t step = 0; step < 1500 / FEWER_WITH_TSAN; step++) {
         take_step(step);
         if (!stack.log_disk.powerless)
             continue;
-        stack.level = MIN(LEVEL - 2 + step / 100, LEVEL);
         stack_crash(&stack);
         stack_verify(&stack);
     }

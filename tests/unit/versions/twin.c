@@ -1,5 +1,6 @@
 #include "twin.h"
 
+#include <errno.h>
 #include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -79,19 +80,28 @@ void twin_reopen(struct twin *self)
     versions_applied(self->versions, &self->time);
 }
 
-void twin_open_at(struct twin *self, enum twin_kind kind, uint32_t format)
+void twin_open(struct twin *self, enum twin_kind kind)
 {
     log_set_level(LOG_LEVEL_ERROR);
     *self = (struct twin){.kind = kind, .cache_bytes = kind == TWIN_REOPENED ? 1 : 0};
     twin_directory(self->path);
     twin_reopen(self);
-    if (self->store != NULL)
-        cr_assert_eq(store_use_format(self->store, format), SLUICE_OK);
 }
 
-void twin_open(struct twin *self, enum twin_kind kind)
+static int refuse_file(void *context, uint32_t file, int *handle)
 {
-    twin_open_at(self, kind, COLD_FORMAT);
+    (void)context, (void)file, (void)handle;
+    return EOPNOTSUPP;
+}
+
+void twin_open_without_files(struct twin *self)
+{
+    static struct value_device device;
+    twin_open(self, TWIN_REOPENED);
+    device = value_device_directory(self->path);
+    device.create = refuse_file;
+    self->value_device = &device;
+    twin_settle(self);
 }
 
 void twin_close(struct twin *self)

@@ -28,9 +28,9 @@ struct twin {
 };
 
 const char *twin_name(enum twin_kind kind);
-/* With the latest format of the store, or with this one. */
 void twin_open(struct twin *self, enum twin_kind kind);
-void twin_open_at(struct twin *self, enum twin_kind kind, uint32_t format);
+/* TWIN_REOPENED on a file system that cannot have value files, so that RocksDB takes all values. */
+void twin_open_without_files(struct twin *self);
 void twin_close(struct twin *self);
 /* Brings the twin into the state that its kind is about. */
 void twin_settle(struct twin *self);
@@ -95,13 +95,6 @@ void twin_reopen(struct twin *self);
     Test(suite, name##_after_eviction)                                                                                 \
     {                                                                                                                  \
         name##_over(TWIN_EVICTED);                                                                                     \
-    }                                                                                                                  \
-    Test(suite, name##_in_the_first_format)                                                                            \
-    {                                                                                                                  \
-        struct twin twin;                                                                                              \
-        twin_open_at(&twin, TWIN_EVICTED, 1);                                                                          \
-        name##_holds(&twin);                                                                                           \
-        twin_close(&twin);                                                                                             \
     }                                                                                                                  \
     Test(suite, name##_after_reopening)                                                                                \
     {                                                                                                                  \

@@ -1,13 +1,13 @@
-/* The progress of the background conversion of data from before cluster level 6 (upkeep/convert.c). */
-#ifndef VERSIONS_UPKEEP_CONVERSION_H
-#define VERSIONS_UPKEEP_CONVERSION_H
+/* The progress of the background conversion of data from before store format 6 (convert.c). */
+#ifndef VERSIONS_CONVERSION_H
+#define VERSIONS_CONVERSION_H
 
 #include <stdint.h>
 
 struct store;
 
 enum conversion_state {
-    CONVERSION_NONE,     /* it has finished, or the store's format needs none yet */
+    CONVERSION_NONE,     /* it has finished */
     CONVERSION_RUNNING,  /* it reads the shards' logs */
     CONVERSION_INDEXING, /* the last pass, which `percent` does not cover */
     CONVERSION_PAUSED,   /* for lack of free space */

@@ -1,24 +1,24 @@
-/* Converts what was written before COLD_FORMAT_TRIMMED, so that it is read as cheaply as new data. It goes through each
+/* Converts what was written before store format 6, so that it is read as cheaply as new data. It goes through each
  * shard's log once, a stretch at a time:
  *
  * 1. Load the next entries, store the long batches anew, and list the keys whose values need copies (copy.h).
  * 2. Repack each key's versions in that stretch. A batch is thus read once, however many keys it has.
  * 3. Record the position ('Y'), from which a restart goes on.
  *
- * After the last shard, it indexes the late versions (late.h). */
+ * After the last shard, it indexes the late versions (cold/late.h). */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
-#include "core/versions/cold/late.h"
 #include "core/versions/cold/sections.h"
 #include "core/versions/cold/store__.h"
 
 #define STRETCH_BYTES     (16u << 20) /* and at most a quarter of the cache's size */
 #define STRETCH_REVISIONS 65536u
 #define OUTLINE_BYTES     256u /* of an operation without its value, about */
+#define PAGES_PER_STEP    64u
 #define STEP_NS           (4 * NS_PER_MS)
 #define PAUSE             2u /* times the duration of a step */
 #define RETRY_NS          (30 * NS_PER_S)
@@ -32,6 +32,12 @@ struct position {
 };
 _Static_assert(sizeof(struct position) == 16, "frozen layout");
 static const struct slice position_name = {"Y", 1};
+
+/* The next page of the pass that indexes late versions. All zero at first. */
+struct late_pass {
+    cold_key name;
+    size_t size;
+};
 
 struct conversion {
     struct position position;
@@ -227,6 +233,45 @@ static void begin_key(struct conversion *self, const struct cold *cold)
     self->changed = true;
 }
 
+/* ---- Indexing late versions ---- */
+
+static void index_page(struct store *store, const struct cursor *cursor)
+{
+    cold_key name;
+    for (uint32_t i = 0; i < cursor->page.count; i++) {
+        const struct cold_record *record = &cursor->page.rows[i].record;
+        if (cold__clock_of(record->flags) != COLD_CLOCK_LATE)
+            continue;
+        const size_t size = cold__clock_key(name, cursor->group, cursor->key, COLD_CLOCK_LATE, record->object_time,
+                                            cursor->page.first + i);
+        rocksdb_writebatch_put(store->batch, (const char *)name, size, "", 0);
+    }
+}
+
+/* Writes the batch. NOT_FOUND: the pass is complete. */
+static enum sluice_status late_pass_step(struct late_pass *self, struct store *store)
+{
+    struct cursor cursor;
+    if (self->size == 0)
+        self->size = cold__head(self->name, 'I', 0);
+    cursor_init(&cursor, &store->cold, 0, store->cold.walk);
+    cursor_seek_name(&cursor, self->name, self->size);
+    for (uint32_t pages = 0;
+         (cursor.valid || cursor_next_group(&cursor)) && cursor.page_status == SLUICE_OK && pages < PAGES_PER_STEP;
+         pages++) {
+        index_page(store, &cursor);
+        cursor_next_page(&cursor);
+    }
+    enum sluice_status status = cursor.valid ? cursor.page_status : cursor_status(&cursor);
+    /* By the page's newest version, which still finds all of its rows after it has been split or merged. */
+    if (cursor.valid)
+        self->size = cold__index_key(self->name, cursor.group, cursor.key, cursor.number);
+    else if (status == SLUICE_OK)
+        status = SLUICE_NOT_FOUND;
+    cursor_deinit(&cursor);
+    return store__write_upkeep(store, "indexing late versions") ? status : SLUICE_IO;
+}
+
 /* ---- The position ---- */
 
 static enum sluice_status move_to(struct store *store, uint32_t group, uint64_t revision)
@@ -348,7 +393,7 @@ static bool has_room(const struct store *store)
 
 uint64_t convert_due_ns(const struct store *store)
 {
-    return cold__trims(&store->cold) && !atomic_load(&store->damaged) ? store->packer->convert_ns : UINT64_MAX;
+    return atomic_load(&store->damaged) ? UINT64_MAX : store->packer->convert_ns;
 }
 
 bool convert_step(struct store *store)
