@@ -83,8 +83,6 @@ void sim_bulk_take(struct versions *versions, const struct entry *entry)
             continue;
         }
         const unsigned key = view.key[7] == '1', row = *(const uint8_t *)view.value;
-        if (!bulk_condition_of(view.operation).guarded) /* below its level */
-            series.origin = 0;
         if (series.origin != 0 && !series.drops)
             check_current(versions, &version, key);
         check_retained(versions, version.version, key);

@@ -8,6 +8,7 @@
 #include "tests/sim/mirror.h"
 #include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/upgrade.h"
 
 const char *sim_address(uint32_t node)
 {
@@ -44,8 +45,7 @@ void sim_map_make(void)
     uint32_t numbers[SIM_GROUPS_MAX];
     char root[] = "", codec[] = "sim";
     for (uint32_t i = 0; i < sim.node_count; i++)
-        nodes[i] = (struct map_node){
-            .id = (uint16_t)(i + 1), .level_min = 1, .level_max = 1, .incarnation = sim.memory_only ? 1 : 0};
+        nodes[i] = (struct map_node){.id = (uint16_t)(i + 1), .level_min = 1, .incarnation = sim.memory_only ? 1 : 0};
     for (uint32_t i = 0; i < sim.group_count; i++) {
         numbers[i] = i + 1;
         fill_shard(&shards[i], i + 1);
@@ -73,18 +73,19 @@ void sim_map_make(void)
     pools[0].shard_count -= second;
     char hold_name[] = "hold";
     struct map_hold hold = {.name = hold_name, .time = sim.hold_time, .since = 1, .live = true};
-    const struct map map = {.cluster = SIM_CLUSTER,
-                            .holds = &hold,
-                            .hold_count = sim.hold_time != 0,
-                            .quotas = &sim_quota,
-                            .quota_count = sim_has_quota(),
-                            .next_shard = sim.group_count + 1,
-                            .nodes = nodes,
-                            .node_count = sim.node_count,
-                            .pools = pools,
-                            .pool_count = 1 + second,
-                            .shards = shards,
-                            .shard_count = sim.group_count};
+    struct map map = {.cluster = SIM_CLUSTER,
+                      .holds = &hold,
+                      .hold_count = sim.hold_time != 0,
+                      .quotas = &sim_quota,
+                      .quota_count = sim_has_quota(),
+                      .next_shard = sim.group_count + 1,
+                      .nodes = nodes,
+                      .node_count = sim.node_count,
+                      .pools = pools,
+                      .pool_count = 1 + second,
+                      .shards = shards,
+                      .shard_count = sim.group_count};
+    sim_upgrade_found(&map);
     sim.map_first = map_format(&map);
     if (sim.map_first == NULL)
         sim_fail("no memory");

@@ -8,6 +8,7 @@
 #include "tests/sim/healing.h"
 #include "tests/sim/scrub.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/upgrade.h"
 
 static uint64_t env_client_pending(void *arg, void *link)
 {
@@ -233,6 +234,7 @@ void sim_node_round(struct sim_node *node)
     look_for_admitted(node);
     sim_check_node(node);
     sim_map_check(node);
+    sim_upgrade_round(node);
     sim_scrub_check(node);
     uint64_t now = sim_monotonic(node), next = host_next_ns(node->host), part = participant_next_ns(node->participant);
     if (part < next)

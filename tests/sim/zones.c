@@ -78,7 +78,7 @@ void sim_submit(uint32_t id, const char *change)
 
 /* ---- Growing ---- */
 
-/* The map takes labels only at a later level than its first, so the founders register twice. */
+/* An old map takes labels only once its level has risen, so the founders may register twice. */
 static bool founded(void)
 {
     for (uint32_t id = 1; id <= sim.node_count; id++)
