@@ -13,30 +13,6 @@
 #include "protocol/stored_labels.h"
 
 #define POLL_BUDGET 1024u
-/* Cluster time runs slowly while it is ahead of the nodes' clocks, and the estimate must not run away from it. */
-#define ESTIMATE_LEAD_MAX_NS (5 * NS_PER_S)
-
-uint64_t client__cluster_time(const struct sluice_client *self)
-{
-    /* A client's wall clock may be wrong by more than the nodes bear; what they said last, and the time since, is not.
-     */
-    if (self->now_time_at == 0)
-        return clock_realtime_ns();
-    return self->now_time + (clock_monotonic_ns() - self->now_time_at);
-}
-
-void client__saw_time(struct sluice_client *self, uint64_t time)
-{
-    if (time <= self->seen_time)
-        return;
-    self->seen_time = time;
-    group__publish_times(self);
-    uint64_t estimate = self->now_time_at == 0 ? 0 : client__cluster_time(self);
-    if (time > estimate || estimate - time > ESTIMATE_LEAD_MAX_NS) {
-        self->now_time = time;
-        self->now_time_at = clock_monotonic_ns();
-    }
-}
 
 static uint64_t traffic_class(const struct sluice_options *options)
 {
@@ -113,6 +89,7 @@ enum sluice_status sluice_open(const struct sluice_options *options, struct slui
     list__init(&self->watches);
     list__init(&self->sequences);
     self->map_again.fire = route__map_again;
+    self->map_changed = watch__map_changed;
     random_seed(&self->random, random_os());
     while (self->id == 0)
         self->id = random_os();
@@ -231,46 +208,8 @@ bool sluice_wait(struct sluice_client *client, const volatile bool *done, uint32
     }
 }
 
-uint64_t sluice_now_ns(const struct sluice_client *client)
-{
-    return client__cluster_time(client);
-}
-
-uint64_t sluice_time_ns(const struct sluice_client *client)
-{
-    return client->seen_time;
-}
-
 void sluice_figures(const struct sluice_client *client, struct sluice_figures *out)
 {
     *out = client->figures;
     out->in_flight = client->in_flight;
-}
-
-/* --- Values: a buffer whose tail is zeroed up to a multiple of 8, as it goes into a command --- */
-
-struct sluice_value *sluice_value_create(uint32_t size)
-{
-    if (size > WIRE_BODY_BYTES_MAX)
-        return NULL;
-    uint32_t padded = (uint32_t)wire_pad(size);
-    struct buf *buf = buf_create(padded);
-    if (buf != NULL)
-        memset(buf->data + size, 0, padded - size);
-    return (struct sluice_value *)(void *)buf;
-}
-
-uint8_t *sluice_value_data(struct sluice_value *value)
-{
-    return ((struct buf *)(void *)value)->data;
-}
-
-struct sluice_value *sluice_value_ref(struct sluice_value *value)
-{
-    return (struct sluice_value *)(void *)buf_ref((struct buf *)(void *)value);
-}
-
-void sluice_value_unref(struct sluice_value *value)
-{
-    buf_unref((struct buf *)(void *)value);
 }

@@ -177,9 +177,10 @@ struct sluice_client {
 
     struct list jobs;
     struct list watches;
-    uint32_t in_flight;    /* jobs */
-    uint64_t sequence;     /* of the last write */
-    struct list sequences; /* writes that are not answered yet, lowest first */
+    void (*map_changed)(struct sluice_client *self); /* tells them of each new map */
+    uint32_t in_flight;                              /* jobs */
+    uint64_t sequence;                               /* of the last write */
+    struct list sequences;                           /* writes that are not answered yet, lowest first */
 
     struct run_past *run_pasts; /* of lambdas' feeds: see runs__.h */
     struct calls *calls;        /* of pipelines: see call__.h; NULL: there has been none */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/watch/watch__.h"
+#include "client/client__.h"
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
@@ -538,7 +538,7 @@ static void tell_waiters(struct sluice_client *self)
 {
     struct list waiters;
     ask__wake_waiting(self);
-    watch__map_changed(self);
+    self->map_changed(self);
     list__move(&self->map_waiters, &waiters);
     while (!list__empty(&waiters)) {
         struct map_waiter *waiter = LIST__OF(waiters.next, struct map_waiter, link);

@@ -152,6 +152,11 @@ static enum sluice_status take_options(struct gateway *self, const struct gatewa
 
 /* --- Creation ----------------------------------------------------------------------------------------------------- */
 
+static const char *route_name(size_t route)
+{
+    return route < operation_count ? operation_table[route].path : "other";
+}
+
 static void transport_metrics(void *arg, struct emit *out)
 {
     const struct gateway *self = arg;
@@ -199,6 +204,7 @@ static enum sluice_status add_worker(struct gateway *self, char *error, size_t e
         service_init(service, &self->options, self->object_bytes_max, self->auth, error, error_size);
     if (status != SLUICE_OK)
         return status;
+    service->route_name = route_name;
     service->transport_metrics = transport_metrics;
     service->transport_arg = self;
     service_join(service, &self->shared);

@@ -18,12 +18,6 @@
 #define CHECKSUM "crc32c"
 #define ASIDE    "set-aside-"
 
-char *data__path(const struct node *self, const char *name)
-{
-    char *path = NULL;
-    return asprintf(&path, "%s/%s", self->options.data_path, name) < 0 ? NULL : path;
-}
-
 static enum sluice_status make_directory(const char *path, char *error, size_t error_size)
 {
     char *copy = strdup(path);

@@ -180,8 +180,3 @@ void groups__installed(void *arg, uint32_t group, uint64_t epoch)
     (void)epoch;
     participant_installed(self->participant, group);
 }
-
-const struct map *node__map(const struct node *self)
-{
-    return self->participant == NULL ? NULL : participant_map(self->participant);
-}

@@ -13,14 +13,6 @@ struct node__member *members__find(struct node *self, uint32_t id)
     return NULL;
 }
 
-bool members__alone(const struct node *self)
-{
-    for (size_t i = 0; i < self->member_count; i++)
-        if (self->members[i].id != self->options.id && !self->members[i].compute)
-            return false;
-    return true;
-}
-
 struct node__member *members__make(struct node *self, uint16_t id)
 {
     struct node__member *found = members__find(self, id);

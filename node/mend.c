@@ -214,20 +214,6 @@ void mend__end(struct node *self)
 
 /* ---- At its end, and at the next start ---- */
 
-bool mend__unusable(struct node *self, enum sluice_status status)
-{
-    if (status != SLUICE_CORRUPT || self->store == NULL || !store_damaged(self->store))
-        return false;
-    /* Where no peer can rebuild it, a store without compactions still serves all that is readable. */
-    const bool usable = store_rest_after_restart(self->store);
-    if (!members__alone(self))
-        store_condemn(self->store, usable ? STORE_CONDEMNED : STORE_UNUSABLE);
-    else if (!usable)
-        return false;
-    atomic_store(&self->anew, true);
-    return true;
-}
-
 enum sluice_status mend__decide(struct node *self, const char *store_path, char *error, size_t error_size)
 {
     enum store_verdict verdict = store_verdict(store_path);

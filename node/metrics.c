@@ -318,3 +318,8 @@ enum sluice_status node_metrics_write(struct node *node, struct bytes *out)
                       "1 while its wall clock disagrees with the cluster's.");
     return failed ? SLUICE_MEMORY : SLUICE_OK;
 }
+
+bool node_ready(const struct node *self)
+{
+    return node_metrics_unready(self) == NULL;
+}

@@ -24,11 +24,8 @@
 #define SLOW_ROUND_NS NS_PER_MS
 #define POLL_BUDGET   512u
 #define TASKS_MAX     4096u
-#define POST_RETRY_US 100u
 #define WAIT_LOOK_NS  100000
 /* A clean stop waits so long for others to take the lead, and looks so often whether they have. */
-#define HAND_OVER_NS        (NS_PER_S / 2)
-#define HAND_OVER_LOOK_NS   (2 * NS_PER_MS)
 #define HAND_OVER_LINGER_NS (30 * NS_PER_MS)
 
 /* ---- Options ---- */
@@ -297,50 +294,6 @@ static enum sluice_status env_persist_wait(void *arg)
     while (wal_completed(self->wal, &error) < ticket && error == SLUICE_OK && !wal_full(self->wal))
         nanosleep(&(struct timespec){.tv_nsec = WAIT_LOOK_NS}, NULL);
     return error != SLUICE_OK || ticket <= wal_completed(self->wal, &error) ? error : SLUICE_STORAGE_FULL;
-}
-
-void node__fail(void *arg, enum sluice_status status, const char *what)
-{
-    struct node *self = arg;
-    if (self->failed)
-        return;
-    self->failed = true;
-    snprintf(self->error, sizeof(self->error), "%s: %s; the node stops to protect consistency", what,
-             sluice_status_text(status));
-    LOG_ERROR("node", "%s", self->error);
-    (void)mend__unusable(self, status);
-    if (status == SLUICE_STORAGE_FULL) /* RocksDB must be reopened after a write that found no space */
-        atomic_store(&self->anew, true);
-    atomic_store(&self->stopping, true);
-}
-
-bool node__cancelled(unsigned pause_ms)
-{
-    sigset_t pending;
-    usleep(pause_ms * 1000);
-    return sigpending(&pending) == 0 && (sigismember(&pending, SIGINT) == 1 || sigismember(&pending, SIGTERM) == 1);
-}
-
-bool node__post(struct node *self, void (*run)(struct node *node, void *arg), void *arg)
-{
-    struct node__task *task = malloc(sizeof(*task));
-    if (task == NULL)
-        return false;
-    *task = (struct node__task){.run = run, .arg = arg};
-    if (queue_push(self->tasks, task))
-        return true;
-    free(task);
-    return false;
-}
-
-bool node__post_waiting(struct node *self, void (*run)(struct node *node, void *arg), void *arg)
-{
-    while (!node__post(self, run, arg)) {
-        if (atomic_load(&self->gone))
-            return false;
-        usleep(POST_RETRY_US);
-    }
-    return true;
 }
 
 /* ---- Opening ---- */
@@ -677,21 +630,6 @@ static void hand_over(struct node *self)
         atomic_store(&self->stopping, true);
 }
 
-static void nothing(struct node *self, void *arg)
-{
-    (void)self;
-    (void)arg;
-}
-
-void node__leave(struct node *self)
-{
-    uint64_t until = clock_monotonic_ns() + 2 * HAND_OVER_NS;
-    atomic_store(&self->handing_over, true);
-    (void)node__post(self, nothing, NULL);
-    while (!atomic_load(&self->gone) && clock_monotonic_ns() < until)
-        usleep(HAND_OVER_LOOK_NS / 1000);
-}
-
 static uint64_t sleep_ns(const struct node *self)
 {
     uint64_t now = clock_monotonic_ns();
@@ -795,7 +733,7 @@ void node_stop(struct node *self)
     if (!self->thread_started)
         atomic_store(&self->stopping, true);
     if (self->thread_started) {
-        (void)node__post(self, nothing, NULL);
+        node__wake(self);
         pthread_join(self->thread, NULL);
         self->thread_started = false;
     }
@@ -856,9 +794,4 @@ bool node_begins_anew(const struct node *self)
 const char *node_error(const struct node *self)
 {
     return self->error;
-}
-
-const char *node_address(const struct node *self, unsigned index)
-{
-    return index < self->options.listen_count ? fabric_listen_address(self->fabric, index) : NULL;
 }

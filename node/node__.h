@@ -149,8 +149,23 @@ struct node {
     atomic_bool gone;              /* the reactor has ended; what it did not run of the tasks is dropped */
 };
 
+/* state.c: what every part may use. */
 /* The newest map known here, borrowed until the next round; NULL before there is one. */
 const struct map *node__map(const struct node *self);
+/* Path below the data directory; heap. */
+char *data__path(const struct node *self, const char *name);
+/* Is there no other storage node, from which this one could be repaired? */
+bool members__alone(const struct node *self);
+/* Before the threads start: pauses, then tells whether the process is asked to stop. */
+bool node__cancelled(unsigned pause_ms);
+/* The node ends with this status. True: it can't go on with its store, and the next start is to make room. */
+bool mend__unusable(struct node *self, enum sluice_status status);
+/* The node can't go on. */
+void node__fail(void *arg, enum sluice_status status, const char *what);
+
+/* client_link.c */
+void links__send_client(void *arg, void *link, const struct slice *parts, unsigned count, struct buf *payload,
+                        uint32_t offset, uint32_t size);
 
 /* discover.c: an initial member with an empty data directory. Blocks until it has `founded` a cluster with the others,
  * whose ID is then in the identity, or has seen that they have one. */
@@ -190,8 +205,6 @@ enum sluice_status join__look(const struct node *self, const char *const *nodes,
  * begins anew once all others are whole. */
 void mend__begin(struct node *self);
 void mend__end(struct node *self);
-/* The node ends with this status. True: it can't go on with its store, and the next start is to make room. */
-bool mend__unusable(struct node *self, enum sluice_status status);
 /* Before the store is opened: may it be set aside if that is called for? AGAIN: not yet, and it can't be used either.
  */
 enum sluice_status mend__decide(struct node *self, const char *store_path, char *error,
@@ -202,8 +215,6 @@ bool mend__others_whole(const json_t *cluster, uint16_t own, char *why, size_t w
 
 /* members.c: who else there is. */
 struct node__member *members__find(struct node *self, uint32_t id);
-/* Is there no other storage node, from which this one could be repaired? */
-bool members__alone(const struct node *self);
 /* NULL: there is no room for another, or no memory. */
 struct node__member *members__make(struct node *self, uint16_t id);
 enum sluice_status members__add_address(struct node__member *member, const char *address) SLUICE_MUST_CHECK;
@@ -247,8 +258,6 @@ enum sluice_status data__rebuild_begun(struct node *self, char *error, size_t er
 enum sluice_status data__write_last(struct node *self, const struct node__identity *next) SLUICE_MUST_CHECK;
 /* The cluster exists: creates the bootstrap marker, if one is configured. */
 void data__mark_founded(struct node *self);
-/* Path below the data directory; heap. */
-char *data__path(const struct node *self, const char *name);
 
 /* links.c: the fabric's side. */
 /* A fabric with this node's TLS settings; one of a node listens on its addresses. *out may be set on failure too. */
@@ -265,8 +274,6 @@ void links__send_node(void *arg, uint16_t node, const struct slice *parts, unsig
 void links__send_peer(void *arg, uint16_t node, const struct slice *parts, unsigned count);
 void links__send_peer_stream(void *arg, uint16_t node, uint64_t stream, const struct slice *parts, unsigned count,
                              struct buf *payload);
-void links__send_client(void *arg, void *link, const struct slice *parts, unsigned count, struct buf *payload,
-                        uint32_t offset, uint32_t size);
 uint64_t links__client_pending(void *arg, void *link);
 
 /* lanes.c: the direct path between nodes. */
@@ -330,8 +337,12 @@ void codecs__patch(void *arg, struct host_coding *patches);
 enum sluice_status health__start(struct node *self, char *error, size_t error_size) SLUICE_MUST_CHECK;
 void health__stop(struct node *self);
 
-/* node.c: any thread. Runs on the reactor; dropped when the node stops first. */
+#define HAND_OVER_NS      (NS_PER_S / 2)
+#define HAND_OVER_LOOK_NS (2 * NS_PER_MS)
+
+/* reactor.c: any thread. Runs on the reactor; dropped when the node stops first. */
 bool node__post(struct node *self, void (*run)(struct node *node, void *arg), void *arg);
+void node__wake(struct node *self);
 /* Any thread but the reactor: the same, but waits while the queue is full. False: the reactor has ended. */
 bool node__post_waiting(struct node *self, void (*run)(struct node *node, void *arg), void *arg);
 /* Any thread but the reactor: others lead what it leads, and it ends; waits for that, a second at most. */
@@ -341,9 +352,5 @@ void node__leave(struct node *self);
 void node__round(struct node *self);
 /* disk.c */
 void node__measure_disk(struct node *self, uint64_t now);
-/* Before the threads start: pauses, then tells whether the process is asked to stop. */
-bool node__cancelled(unsigned pause_ms);
-/* The node can't go on. */
-void node__fail(void *arg, enum sluice_status status, const char *what);
 
 #endif

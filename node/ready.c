@@ -133,8 +133,3 @@ void ready__look(struct node *self)
     atomic_store(&self->unready, why);
     self->ready_at_ns = now + (why == NULL ? READY_EVERY_NS : READY_SOON_NS);
 }
-
-bool node_ready(const struct node *self)
-{
-    return node_metrics_unready(self) == NULL;
-}

@@ -1,9 +1,11 @@
 /* Cursors of watches as text: a time, then for each listed shard its number, epoch, revision and operation, all as
  * LEB128, which keeps 32 shards well within what users and browsers carry. A history stamp, unless it is zero,
  * follows the time, marked by a zero byte, which is no shard's number. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/watch/watch__.h"
+#include "core/base/panic.h"
 
 static uint8_t *put_number(uint8_t *at, uint64_t number)
 {
@@ -88,4 +90,13 @@ bool position__read(const char *text, struct watch_cursor *out)
             .shard = (uint32_t)shard, .epoch = epoch, .revision = revision, .operation = (uint32_t)operation};
     }
     return out->time != 0;
+}
+
+char *watch__cursor_at(uint64_t time, struct history_stamp history)
+{
+    const struct watch_cursor cursor = {.time = time, .history = history};
+    char *text = malloc(WATCH_CURSOR_BYTES + 1);
+    if (text != NULL && !position__write(&cursor, text))
+        PANIC("a cursor without positions does not fit");
+    return text;
 }

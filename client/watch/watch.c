@@ -123,15 +123,6 @@ const char *watch__cursor(struct sluice_watch *self)
     return fits ? self->cursor : NULL;
 }
 
-char *watch__cursor_at(uint64_t time, struct history_stamp history)
-{
-    const struct watch_cursor cursor = {.time = time, .history = history};
-    char *text = malloc(WATCH_CURSOR_BYTES + 1);
-    if (text != NULL && !position__write(&cursor, text))
-        PANIC("a cursor without positions does not fit");
-    return text;
-}
-
 /* --- Beginning --- */
 
 static bool shards_of(const struct sluice_watch *self, uint32_t **out, size_t *count)

@@ -23,33 +23,6 @@
 #define METADATA_BYTES_MAX (16 << 10)
 #define MEMORY_BYTES_MIN   ((size_t)16 << 20) /* for what connections themselves need */
 
-void rpc__shared_ref(struct rpc_shared *self)
-{
-    atomic_fetch_add(&self->server->refs, 1);
-}
-
-void rpc__shared_unref(struct rpc_shared *shared)
-{
-    struct gateway_grpc *self = shared->server;
-    if (atomic_fetch_sub(&self->refs, 1) != 1)
-        return;
-    for (size_t i = 0; i < self->loop_count; i++)
-        pthread_mutex_destroy(&self->loops[i].lock);
-    free(self);
-}
-
-void rpc__queue_ref(struct gateway_grpc *self)
-{
-    const unsigned before = atomic_fetch_add(&self->queue_refs, 1);
-    ASSERT(before > 0);
-}
-
-void rpc__queue_unref(struct gateway_grpc *self)
-{
-    if (atomic_fetch_sub(&self->queue_refs, 1) == 1)
-        grpc_completion_queue_shutdown(self->queue);
-}
-
 static void slot_request(struct slot *self)
 {
     struct gateway_grpc *server = self->server;

@@ -27,7 +27,8 @@ enum sluice_status http_start(struct service *service, struct listener *listener
         (void)snprintf(error, error_size, "no memory");
         return SLUICE_MEMORY;
     }
-    *self = (struct http_server){.service = service, .listener = listener, .epoll_fd = epoll_fd};
+    *self = (struct http_server){
+        .service = service, .listener = listener, .loopback = listener_is_loopback(listener), .epoll_fd = epoll_fd};
     listener_add_server(listener, self);
     route__init();
     enum sluice_status status = server__start(self, error, error_size);

@@ -6,6 +6,7 @@
 #ifndef GATEWAY_HTTP___H
 #define GATEWAY_HTTP___H
 
+#include <gnutls/gnutls.h>
 #include <microhttpd.h>
 
 #include "core/base/clock.h"
@@ -67,6 +68,7 @@ struct endpoint {
     const char *name; /* the operation's */
     enum body_kind body;
     bool no_head; /* a GET whose answer has no end */
+    bool events;  /* it answers with server-sent events */
     /* Before the body is read: what only HTTP has, such as conditions. It replies with a problem and returns false, or
      * returns true. NULL: nothing. */
     bool (*check)(struct request *request);
@@ -186,6 +188,7 @@ struct http_server {
     struct read_ahead_set read_ahead;
     struct request *in_flight;
     struct listener *listener;
+    bool loopback; /* it listens only there */
     int epoll_fd;
     bool adopted;                        /* libmicrohttpd has taken the connection that it was last offered */
     bool check_origin;                   /* no tokens: Host and Origin are the only shield */
@@ -211,6 +214,7 @@ void server__pause_body(struct request *request, bool pause);
 /* Writes past libmicrohttpd, which must have nothing unsent. Returns the bytes that the socket took, or a negative
  * number if the connection is broken. After 0, TLS requires the next call to offer the same bytes. */
 ssize_t server__send(struct request *request, const void *data, size_t size);
+gnutls_session_t server__tls_session(struct MHD_Connection *connection);
 /* Takes `bytes` of the memory that all requests share; false where there is none left. Given back with the request. */
 bool request__charge(struct request *request, uint64_t bytes);
 
@@ -318,8 +322,6 @@ void watch__run(struct request *request);
 bool watch__is_running(const struct request *request);
 /* Ends it with the status of its call. */
 void watch__lapse(struct request *request);
-/* Answers a browser's EventSource with a stream in place of a transient problem. False: it has not replied. */
-bool watch__ask_to_reconnect(struct request *request, enum sluice_status status, const char *detail);
 void lambda__log(struct request *request);
 /* Any operation that has a handler in the service: its arguments come from the body, and its document goes back. */
 void control__run(struct request *request);

@@ -4,7 +4,6 @@
 #include <strings.h>
 
 #include "gateway/http/http__.h"
-#include "gateway/http/listener.h"
 
 static bool host_configured(const struct http_server *server, const char *host, size_t size)
 {
@@ -22,8 +21,7 @@ static bool host_allowed(const struct http_server *server, const char *host, siz
 {
     if (parse_host_is_loopback(host, size) || host_configured(server, host, size))
         return true;
-    return !listener_is_loopback(server->listener) &&
-           (parse_host_is_address(host, size) || memchr(host, '.', size) == NULL);
+    return !server->loopback && (parse_host_is_address(host, size) || memchr(host, '.', size) == NULL);
 }
 
 bool origin__allowed(const struct http_server *server, const char *origin)

@@ -6,6 +6,7 @@
 
 #include "core/base/panic.h"
 #include "gateway/http/influx/influx.h"
+#include "gateway/http/sse.h"
 #include "gateway/service/bulk.h"
 #include "gateway/service/pace.h"
 
@@ -212,7 +213,7 @@ static void reply_problem(struct request *request, enum sluice_status status, un
     vsnprintf(detail, sizeof(detail), format, arguments);
     service_outcome(&request->call, status, detail);
     http = influx__error_status(request, http);
-    if (!watch__ask_to_reconnect(request, status, detail))
+    if (!sse__ask_to_reconnect(request, status, detail))
         reply__response(request, http, problem_response(request, status, http, detail, NULL, 0));
 }
 
@@ -252,7 +253,7 @@ void reply__answer_problem(struct request *request, const struct sluice_answer *
     if (answer->status == SLUICE_NOT_FOUND || answer->status == SLUICE_DELETED)
         reply__closed(request, answer);
     service_outcome(&request->call, answer->status, answer->detail);
-    if (watch__ask_to_reconnect(request, answer->status, answer->detail))
+    if (sse__ask_to_reconnect(request, answer->status, answer->detail))
         return;
     unsigned http = influx__error_status(request, (unsigned)sluice_status_http(answer->status));
     struct emit extra = {0};

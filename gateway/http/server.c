@@ -122,11 +122,6 @@ static void wait_for_body(struct http_server *self, struct peer *peer, struct re
     peer->request = request;
 }
 
-static gnutls_session_t tls_session(struct MHD_Connection *connection)
-{
-    return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
-}
-
 /* NULL: no memory; on_target refuses its requests then. */
 static struct peer *peer_create(struct http_server *self, struct MHD_Connection *connection)
 {
@@ -137,7 +132,7 @@ static struct peer *peer_create(struct http_server *self, struct MHD_Connection 
     if (self->first_pair != NULL) {
         /* libmicrohttpd cannot replace its certificate, but a session takes another one before its handshake. */
         peer->pair = certificate_current(self->service->shared->certificate);
-        (void)gnutls_credentials_set(tls_session(connection), GNUTLS_CRD_CERTIFICATE, peer->pair->credentials);
+        (void)gnutls_credentials_set(server__tls_session(connection), GNUTLS_CRD_CERTIFICATE, peer->pair->credentials);
     }
     self->service->metrics.connections++;
     wait_for_request(self, peer);
@@ -219,27 +214,6 @@ static size_t keep_escaped(void *arg, struct MHD_Connection *connection, char *t
     return strlen(text);
 }
 
-bool request__charge(struct request *request, uint64_t bytes)
-{
-    if (!service_charge(request->call.service, bytes))
-        return false;
-    request->memory += bytes;
-    return true;
-}
-
-void server__pause_body(struct request *request, bool pause)
-{
-    if (request->paused == pause)
-        return;
-    request->paused = pause;
-    if (pause) {
-        MHD_suspend_connection(request->connection);
-    } else {
-        request->server->resumed = true;
-        MHD_resume_connection(request->connection);
-    }
-}
-
 #define BUSY_TEXT       "requests in flight have reached the gateway's --memory limit; try again"
 #define TOO_LARGE_BYTES 96u
 
@@ -264,14 +238,6 @@ static void refuse_body(struct request *request, enum sluice_status status, cons
     collect__free(&request->body);
     upload__close(request);
     reply__problem(request, status, "%s", request->over_limit ? too_large(request, detail) : what);
-}
-
-ssize_t server__send(struct request *request, const void *data, size_t size)
-{
-    if (request->peer->pair == NULL)
-        return send_now(request->peer->fd, data, size);
-    ssize_t sent = gnutls_record_send(tls_session(request->connection), data, size);
-    return sent == GNUTLS_E_AGAIN || sent == GNUTLS_E_INTERRUPTED ? 0 : sent;
 }
 
 /* libmicrohttpd sends no response in the middle of a body, and a chunked body need never end. */
@@ -515,14 +481,6 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     bool go_on = take_body(request, data, *size);
     *size = 0;
     return go_on && !request->broken ? MHD_YES : MHD_NO;
-}
-
-/* When a body ends its connection, libmicrohttpd frees it only after all connections that have been idle for longer,
- * which takes up to HTTP_IDLE_S. It visits connections with a timeout of their own in every run. */
-void server__free_when_closed(struct http_server *self, struct MHD_Connection *connection)
-{
-    (void)MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, HTTP_IDLE_S + 1);
-    self->resumed = true;
 }
 
 static void on_completed(void *arg, struct MHD_Connection *connection, void **context,

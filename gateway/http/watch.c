@@ -7,11 +7,11 @@
 
 #include "api/sluice_large.h"
 #include "gateway/http/labels.h"
+#include "gateway/http/sse.h"
 #include "gateway/http/stream.h"
 
 #define WATCH_VALUE_MAX   (1u << 20) /* larger ones are left out */
 #define SOCKET_SEND_BYTES (64 << 10)
-#define RETRY_TEXT        "retry: 1000\n"
 
 struct event_stream {
     struct watcher watcher; /* first, so that the watcher is the object */
@@ -22,20 +22,11 @@ struct event_stream {
 /* --- Events as text ------------------------------------------------------------------------------------------------
  */
 
-static void emit_id(struct emit *out, const char *cursor)
-{
-    if (cursor == NULL || cursor[0] == '\0')
-        return;
-    emit_text(out, "id: ");
-    emit_text(out, cursor);
-    emit_char(out, '\n');
-}
-
 static void emit_change(struct emit *out, const struct sluice_watch_event *event, bool values)
 {
     const struct sluice_object *object = event->object;
     emit_text(out, event->type == SLUICE_WATCH_DELETE ? "event: delete\n" : "event: put\n");
-    emit_id(out, event->cursor);
+    sse__emit_id(out, event->cursor);
     emit_text(out, "data: {");
     bool put = event->type == SLUICE_WATCH_PUT, large = object->size > WATCH_VALUE_MAX;
     emit_object(out, object, EMIT_CONTENT_TYPE | EMIT_OBJECT_TIME | (put && values && !large ? EMIT_DATA : 0));
@@ -47,7 +38,7 @@ static void emit_change(struct emit *out, const struct sluice_watch_event *event
 static void emit_progress(struct emit *out, const char *cursor, uint64_t closed_ns)
 {
     emit_text(out, "event: progress\n");
-    emit_id(out, cursor);
+    sse__emit_id(out, cursor);
     emit_text(out, "data: {\"closed_ns\":\"");
     emit_u64(out, closed_ns);
     emit_text(out, "\"}\n\n");
@@ -56,16 +47,9 @@ static void emit_progress(struct emit *out, const char *cursor, uint64_t closed_
 static void emit_gap_event(struct emit *out, const struct sluice_watch_event *event)
 {
     emit_text(out, "event: gap\n");
-    emit_id(out, event->cursor);
+    sse__emit_id(out, event->cursor);
     emit_text(out, "data: ");
     emit_gap(out, event->gap);
-    emit_text(out, "\n\n");
-}
-
-static void emit_error(struct emit *out, enum sluice_status status, const char *detail)
-{
-    emit_text(out, "event: error\ndata: ");
-    reply__problem_emit(out, status, (unsigned)sluice_status_http(status), detail != NULL ? detail : "", NULL);
     emit_text(out, "\n\n");
 }
 
@@ -95,43 +79,6 @@ static void *encode_line(const struct sluice_watch_event *event, bool values)
 
 /* --- The sink ----------------------------------------------------------------------------------------------------- */
 
-static void reply_events(struct request *request, struct MHD_Response *response)
-{
-    if (response != NULL) {
-        reply__header(response, "Cache-Control", "no-store");
-        reply__header(response, "X-Accel-Buffering", "no");
-    }
-    reply__response(request, 200, response);
-}
-
-/* The standard has EventSource send both headers. `sluice watch` sends only the first, and expects a status. */
-static bool is_event_source(const struct request *request)
-{
-    if (request->endpoint == NULL || (request->endpoint->run != watch__run && request->endpoint->run != lambda__log))
-        return false;
-    const char *accept = request->headers.accept;
-    const char *cache = MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "Cache-Control");
-    return accept != NULL && strcmp(accept, "text/event-stream") == 0 && cache != NULL &&
-           strcmp(cache, "no-cache") == 0;
-}
-
-/* EventSource gives up for good on any status but 200, and reconnects when a stream ends. */
-bool watch__ask_to_reconnect(struct request *request, enum sluice_status status, const char *detail)
-{
-    int http = sluice_status_http(status);
-    if ((http != 429 && http != 503 && http != 504) || !is_event_source(request))
-        return false;
-    struct emit text = {0};
-    emit_text(&text, RETRY_TEXT);
-    /* By the standard, an event without an id would make the client forget its cursor. */
-    const char *cursor = request->headers.last_event_id;
-    if (cursor != NULL && strpbrk(cursor, "\r\n") == NULL)
-        emit_id(&text, cursor);
-    emit_error(&text, status, detail);
-    reply_events(request, reply__json_response(&text, "text/event-stream"));
-    return true;
-}
-
 static void on_drained(struct stream *stream)
 {
     struct event_stream *self = (struct event_stream *)((char *)stream - offsetof(struct event_stream, stream));
@@ -147,14 +94,14 @@ static void sink_open(struct watcher *watcher, const char *cursor, uint64_t clos
     self->stream.keep_alive = true;
     self->stream.drained = on_drained;
     struct emit text = {0};
-    emit_text(&text, RETRY_TEXT "\n");
+    emit_text(&text, SSE_RETRY_TEXT "\n");
     if (cursor != NULL)
         emit_progress(&text, cursor, closed_ns);
     stream__push_text(&self->stream, &text);
     struct MHD_Response *response = stream__response(&self->stream);
     if (response != NULL)
         reply__header(response, "Content-Type", "text/event-stream");
-    reply_events(self->request, response);
+    sse__reply(self->request, response);
 }
 
 static void sink_free_encoded(void *encoded)
@@ -187,7 +134,7 @@ static void sink_end(struct watcher *watcher, enum sluice_status status, const c
         return;
     }
     struct emit text = {0};
-    emit_error(&text, status, detail);
+    sse__emit_error(&text, status, detail);
     stream__push_text(&self->stream, &text);
     stream__end(&self->stream);
 }

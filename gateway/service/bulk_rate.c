@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "gateway/service/admin/quotas.h"
+#include "gateway/service/quota_rates.h"
 
 void bulk_rate_add(struct bulk_rate *self, const struct sluice_client *client, const char *key, size_t key_size)
 {

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gateway/service/admin/quotas.h"
 #include "gateway/service/auth/grants.h"
+#include "gateway/service/quota_rates.h"
 
 #define LOAD_TIMEOUT_MS         60000u
 #define MANY_COMMITS_TIMEOUT_MS 30000u

@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "api/sluice_invoke.h"
-#include "gateway/service/admin/quotas.h"
 #include "gateway/service/auth/grants.h"
 #include "gateway/service/data.h"
+#include "gateway/service/quota_rates.h"
 #include "gateway/service/rules.h"
 
 static bool allow(struct service_call *call, const struct sluice_write *write, const char *result)

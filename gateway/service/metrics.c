@@ -8,11 +8,6 @@
 #include "core/base/prometheus.h"
 #include "protocol/lambda/graph_time.h"
 
-static const char *route_name(size_t route)
-{
-    return route < operation_count ? operation_table[route].path : "other";
-}
-
 static const uint64_t bounds_ns[METRICS_BUCKET_COUNT] = {50000,     100000,     250000,     500000,     1000000,
                                                          2500000,   5000000,    10000000,   25000000,   100000000,
                                                          250000000, 1000000000, 5000000000, 60000000000};
@@ -88,7 +83,7 @@ void metrics_merge(struct metrics *self, const struct metrics *other)
     MERGE(client.triggers_missed);
 }
 
-static void emit_requests(const struct metrics *self, struct prometheus *page)
+static void emit_requests(const struct metrics *self, metrics_route_name route_name, struct prometheus *page)
 {
     prometheus_begin(page, "sluice_http_requests_total", "Requests answered, by route and status.");
     for (size_t route = 0; route < METRICS_ROUTE_COUNT; route++) {
@@ -101,7 +96,7 @@ static void emit_requests(const struct metrics *self, struct prometheus *page)
     }
 }
 
-static void emit_latency(const struct metrics *self, struct prometheus *page)
+static void emit_latency(const struct metrics *self, metrics_route_name route_name, struct prometheus *page)
 {
     prometheus_begin_histogram(page, "sluice_http_request_seconds",
                                "From a request's first line to the end of its answer.");
@@ -116,11 +111,11 @@ static void emit_latency(const struct metrics *self, struct prometheus *page)
     }
 }
 
-void metrics_emit(const struct metrics *self, bool ready, struct emit *out)
+void metrics_emit(const struct metrics *self, metrics_route_name route_name, bool ready, struct emit *out)
 {
     struct prometheus page = {.out = &out->out, .failed = &out->failed, .decimals = 9};
-    emit_requests(self, &page);
-    emit_latency(self, &page);
+    emit_requests(self, route_name, &page);
+    emit_latency(self, route_name, &page);
     prometheus_single(&page, "sluice_http_in_flight", self->in_flight, "Requests under way, event streams included.");
     prometheus_single(&page, "sluice_http_connections", self->connections, "Open connections.");
     prometheus_single(&page, "sluice_http_memory_bytes", self->memory, "Bodies and answers under way.");

@@ -45,7 +45,8 @@ void metrics_count(struct metrics *self, size_t route, unsigned status, uint64_t
 void metrics_set_client(struct metrics *self, const struct sluice_figures *figures);
 /* Adds another thread's metrics to a total. */
 void metrics_merge(struct metrics *self, const struct metrics *other);
-void metrics_emit(const struct metrics *self, bool ready, struct emit *out);
+typedef const char *(*metrics_route_name)(size_t route);
+void metrics_emit(const struct metrics *self, metrics_route_name route_name, bool ready, struct emit *out);
 /* What the nodes say of themselves in the answer to GET /v1/cluster. */
 void metrics_emit_nodes(const char *cluster_json, struct emit *out);
 /* How long events take through the graphs, which are the answer to GET /v1/graphs. */

@@ -415,15 +415,6 @@ const size_t operation_count = sizeof(operation_table) / sizeof(operation_table[
 _Static_assert(sizeof(operation_table) / sizeof(operation_table[0]) < OPERATIONS_MAX,
                "the last index counts unknown requests");
 
-const struct parameter *operation_parameter(const struct operation *self, const char *name)
-{
-    for (const struct parameter *parameter = self->parameters; parameter != NULL && parameter->name != NULL;
-         parameter++)
-        if (strcmp(parameter->name, name) == 0)
-            return parameter;
-    return NULL;
-}
-
 const char *parameter_field(const struct parameter *self, char storage[PARAMETER_FIELD_BYTES])
 {
     if (self->field != NULL)

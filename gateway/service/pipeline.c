@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "api/sluice_pipeline.h"
-#include "gateway/service/admin/quotas.h"
 #include "gateway/service/data.h"
+#include "gateway/service/quota_rates.h"
 #include "gateway/service/rules.h"
 #include "gateway/service/times.h"
 #include "gateway/text/labels.h"

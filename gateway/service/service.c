@@ -113,7 +113,7 @@ void service_emit_metrics(struct service *self, struct emit *out)
     publish_figures(self);
     for (size_t i = 0; i < self->shared->count; i++)
         metrics_merge(&total, &self->shared->services[i]->metrics);
-    metrics_emit(&total, sluice_ready(self->client), out);
+    metrics_emit(&total, self->route_name, sluice_ready(self->client), out);
     metrics_deinit(&total);
     audit_emit_metrics(self->audit, out);
     self->transport_metrics(self->transport_arg, out);

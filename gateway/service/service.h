@@ -57,6 +57,7 @@ struct service {
     bool closing; /* the client is being closed, so no call may start */
     struct pace pace;
     struct metrics metrics;
+    metrics_route_name route_name;
     /* Appends the metrics that the transports keep. */
     void (*transport_metrics)(void *arg, struct emit *out);
     void *transport_arg;

@@ -106,12 +106,6 @@ enum sluice_status lambdas__start(struct node *self)
     return SLUICE_OK;
 }
 
-void lambdas__peers_changed(struct node *node)
-{
-    if (node->lambdas != NULL)
-        atomic_store(&node->lambdas->changed, true);
-}
-
 bool lambdas__loading(struct node *node, uint64_t now)
 {
     struct node__lambdas *self = node->lambdas;
