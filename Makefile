@@ -61,8 +61,9 @@ units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.
 fuzzers := $(patsubst tests/fuzz/%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
 single := $(basename $(wildcard tests/bench/*.c tests/bench/micro/*.c tests/cluster/api/contract/*.c tests/rdma-vm/*.c)) # one file, one program
 
-# An archive includes its subfolders, except a program's main/. Those of gateway/ have archives of their own.
-with_subfolders = $(1) $(filter-out %/main,$(patsubst %/,%,$(wildcard $(addsuffix /*/,$(filter cli video $(filter-out gateway,$(folders)),$(1))))))
+# A folder's sources include those of its subfolders at any depth, except these, which are built on their own.
+apart := %/main %/fixtures gateway/http gateway/grpc gateway/service gateway/mirror gateway/text tests/sim/paxos
+with_subfolders = $(foreach d,$(1),$(d) $(call with_subfolders,$(filter-out $(apart),$(patsubst %/,%,$(filter %/,$(wildcard $(d)/*/))))))
 sources = $(sort $(wildcard $(foreach d,$(call with_subfolders,$(1)),$(d)/*.c $(d)/*.cc)))
 objects = $(patsubst %,$(out)/%.o,$(call sources,$(1)))
 library = $(out)/lib$(notdir $(1)).a
@@ -106,7 +107,7 @@ units-forking: $(forking_programs)
 quoted = '$(subst ','\'',$(1))'
 stamp = $(shell mkdir -p $(dir $(1)); printf '%s\n' $(call quoted,$(2)) | cmp -s - $(1) || printf '%s\n' $(call quoted,$(2)) >$(1))
 $(call stamp,$(out)/flags,$(CC) $(CXX) $(cflags) $(cxxflags) $(pic) $(LDFLAGS) $(libs))
-$(call stamp,$(out)/sources,$(call sources,$(folders) cli video node/main core/rdma/main gateway/main $(sort $(dir $(wildcard tests/*/*.c tests/*/main/*.c tests/sim/paxos/*.c tests/unit/*/*.c)))))
+$(call stamp,$(out)/sources,$(call sources,$(folders) cli video node/main core/rdma/main gateway/main tests/check tests/check/main tests/sim tests/sim/paxos tests/unit))
 
 # Every object waits for the generated sources, and so for this check.
 $(proto_c): | $(out)/libraries-checked
