@@ -156,8 +156,7 @@ static int probe(const struct options *self, const char *at_text, uint64_t *at_n
     cli_must_status(bytes_printf(&path, "/v1/objects?limit=1&gaps=true"));
     cli_query(&path, "prefix", prefix);
     cli_query(&path, "at", at_text);
-    int code = http_call(&self->common,
-                         &(struct http_request){.method = "GET", .path = cli_text(&path), .quiet = {410}}, &answer);
+    int code = http_call(&self->common, &(struct http_request){.method = "GET", .path = cli_text(&path)}, &answer);
     if (answer.status == 403 && prefix[0] == '\0')
         cli_complain(&self->common, "if the token is limited to a prefix, give that with --prefix");
     if (answer.status == 410)
