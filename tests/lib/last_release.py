@@ -9,7 +9,7 @@ from folders import ROOT
 
 SETTINGS = "tests/released/exceptions.toml"
 FOLDERS = ("tests/cluster", "tests/site")
-KINDS = ("tests", "long", "files", "constants", "open_tmp_path", "edits")
+KINDS = ("tests", "long", "files", "constants", "open_tmp_path", "edits", "arguments")
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess:
@@ -31,8 +31,8 @@ def commit() -> str:
 def entries() -> list[dict]:
     found = settings().get("exception", [])
     for entry in found:
-        if not entry.get("reason") or not any(entry.get(each) for each in KINDS) or set(entry) - {"reason", "release", "arguments", *KINDS}:
-            raise SystemExit(f"{SETTINGS}: an exception needs a reason and one of {', '.join(KINDS)}, and may have a release and arguments; found {entry}")
+        if not entry.get("reason") or not any(entry.get(each) for each in KINDS) or set(entry) - {"reason", "release", *KINDS}:
+            raise SystemExit(f"{SETTINGS}: an exception needs a reason and one of {', '.join(KINDS)}, and may have a release; found {entry}")
         if entry.get("release", commit()) != commit():
             raise SystemExit(f"{SETTINGS}: the last release is {commit()}; delete the exceptions for {entry['release']}")
     return found
@@ -44,10 +44,10 @@ def exceptions(kind: str) -> dict[str, str]:
 
 
 def rewrites() -> dict[str, list[list[str]]]:
-    """For each test, the regular expressions and replacements to apply to the CLI's arguments."""
+    """For each pattern of tests, the regular expressions and replacements to apply to the CLI's arguments."""
     found: dict[str, list[list[str]]] = {}
     for entry in entries():
-        for name in entry["tests"] if "arguments" in entry else ():
+        for name in entry.get("tests", ["*"]) if "arguments" in entry else ():
             found.setdefault(name, []).extend(entry["arguments"])
     return found
 

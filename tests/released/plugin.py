@@ -15,6 +15,7 @@ EXCEPTIONS = json.loads(os.environ.pop("RELEASED_EXCEPTIONS"))
 # tests/skips.txt accepts the skips that begin with this.
 PREFIX = "exception for the last release: "
 collected = set()
+rewrites = []  # of the running test
 
 # A conftest.py of the release copies the constants when pytest loads it, which is before any hook of a session.
 addsitedir(os.path.abspath("tests/lib"))
@@ -23,6 +24,25 @@ for constant, value in EXCEPTIONS["constants"].items():
     if not hasattr(importlib.import_module(module), name):
         raise pytest.UsageError(f"the release's harness has no constant {constant}")
     setattr(importlib.import_module(module), name, value)
+
+
+def start_cli(*arguments, **options):
+    """Applies the upgrade steps to a command. Arguments can contain spaces, so a space in a rule stands for their separator."""
+    line = "\0".join(os.fsdecode(each) if isinstance(each, bytes) else str(each) for each in arguments)
+    for old, new in rewrites:
+        line, count = re.subn(old.replace(" ", "\0"), new.replace(" ", "\0"), line)
+        if count:
+            arguments = line.split("\0")
+    return start_released_cli(*arguments, **options)
+
+
+sluice_cli = importlib.import_module("sluice_cli")
+start_released_cli, sluice_cli.start_cli = sluice_cli.start_cli, start_cli
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    rewrites[:] = [rule for pattern, rules in EXCEPTIONS["rewrites"].items() if matches(pattern, item) for rule in rules]
 
 
 @pytest.fixture
@@ -34,25 +54,6 @@ def tmp_path(request, tmp_path):
     with tempfile.TemporaryDirectory(prefix="sluice-test-", ignore_cleanup_errors=True) as folder:
         os.chmod(folder, 0o711)
         yield pathlib.Path(folder)
-
-
-@pytest.fixture(autouse=True)
-def rewritten_arguments(request, monkeypatch):
-    """Applies an upgrade step to the commands of one test. Arguments can contain spaces, so a space in a rule stands for their separator."""
-    rules = [rule for pattern, rules in EXCEPTIONS["rewrites"].items() if matches(pattern, request.node) for rule in rules]
-    if not rules:
-        return
-    module = importlib.import_module("sluice_cli")
-    start_cli = module.start_cli
-
-    def start(*arguments, **options):
-        line = "\0".join(os.fsdecode(each) if isinstance(each, bytes) else str(each) for each in arguments)
-        for old, new in rules:
-            line = re.sub(old.replace(" ", "\0"), new.replace(" ", "\0"), line)
-        return start_cli(*line.split("\0"), **options)
-
-    for importer in module, request.module:
-        monkeypatch.setattr(importer, "start_cli", start, raising=False)
 
 
 class ExceptedFile(pytest.Module):
