@@ -3,6 +3,8 @@
 #include <jansson.h>
 #include <string.h>
 
+#include "protocol/json_parse.h"
+
 static bool starts_with(struct json_text token, char c)
 {
     return token.size > 0 && token.data[0] == c;
@@ -41,20 +43,13 @@ static bool is_plain_string(struct json_text token)
     return true;
 }
 
-static size_t skip_digits(struct json_text text, size_t at)
-{
-    while (at < text.size && text.data[at] >= '0' && text.data[at] <= '9')
-        at++;
-    return at;
-}
-
+/* Jansson refuses a number beyond the range of a double. */
 static bool is_plain_number(struct json_text token)
 {
-    const size_t start = starts_with(token, '-'), point = skip_digits(token, start);
-    if (token.size > 64 || point == start || (token.data[start] == '0' && point > start + 1))
-        return false;
-    return point == token.size ||
-           (token.data[point] == '.' && point + 1 < token.size && skip_digits(token, point + 1) == token.size);
+    struct json_parser parser = {.end = token.data + token.size};
+    return token.size <= 64 && json_parse_literal(&parser, token.data) == parser.end &&
+           memchr(token.data, 'e', token.size) == NULL && memchr(token.data, 'E', token.size) == NULL &&
+           json_is_digit(parser.end[-1]);
 }
 
 /* Most readings are of this form, which needs no tree. */

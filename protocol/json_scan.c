@@ -2,12 +2,9 @@
 
 #include <string.h>
 
-#define TOKENS_PER_VALUE 5 /* at most, as in "name":{}, */
+#include "protocol/json_parse.h"
 
-static bool is_space(char c)
-{
-    return c == ' ' || c == '\n' || c == '\r' || c == '\t';
-}
+#define TOKENS_PER_VALUE 5 /* at most, as in "name":{}, */
 
 static bool opens(char c)
 {
@@ -38,7 +35,8 @@ static size_t string_size(struct json_text text)
 static size_t word_size(struct json_text text)
 {
     size_t size = 1;
-    while (size < text.size && !is_space(text.data[size]) && !is_punctuation(text.data[size]) && text.data[size] != '"')
+    while (size < text.size && !json_is_space(text.data[size]) && !is_punctuation(text.data[size]) &&
+           text.data[size] != '"')
         size++;
     return size;
 }
@@ -46,7 +44,7 @@ static size_t word_size(struct json_text text)
 struct json_text json_scan_token(struct json_text *rest)
 {
     struct json_text text = *rest;
-    for (; text.size > 0 && is_space(*text.data); text.size--)
+    for (; text.size > 0 && json_is_space(*text.data); text.size--)
         text.data++;
     if (text.size == 0)
         return *rest = text;

@@ -11,321 +11,100 @@
 #include "core/base/text.h"
 #include "core/versions/delta.h"
 #include "core/versions/memory.h"
+#include "protocol/json_parse.h"
 
 struct member {
-    uint32_t name, name_end; /* between the quotation marks */
+    uint32_t name, name_end; /* with the quotation marks */
     uint32_t value, value_end;
     uint32_t after; /* the next member of the same object: those between are its value's own */
 };
 
 struct document {
-    const uint8_t *text;
-    size_t size, at;
-    uint32_t depth, arrays; /* how deep in arrays: their insides are not noted */
+    const char *text;
+    size_t size;
+    struct json_parser parser;
     struct member *members; /* [0] is the whole text; NULL: nothing is noted */
     uint32_t count, capacity;
-    bool noted;
-    enum sluice_status status;
-    const char *why;
+    bool out_of_memory;
 };
 
-static bool refuse(struct document *self, const char *why)
+static bool reserve_member(struct document *self)
 {
-    if (self->status == SLUICE_OK) {
-        self->status = SLUICE_INVALID;
-        self->why = why;
-    }
-    return false;
-}
-
-static int peek(const struct document *self)
-{
-    return self->at < self->size ? self->text[self->at] : -1;
-}
-
-static void skip_space(struct document *self)
-{
-    while (self->at < self->size && (self->text[self->at] == ' ' || self->text[self->at] == '\t' ||
-                                     self->text[self->at] == '\n' || self->text[self->at] == '\r'))
-        self->at++;
-}
-
-static int hex_digit(int c)
-{
-    return c >= '0' && c <= '9'   ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
-}
-
-static bool read_escape(struct document *self)
-{
-    int c = peek(self);
-    self->at++;
-    if (c != 'u')
-        return c > 0 && strchr("\"\\/bfnrt", c) != NULL ? true : refuse(self, "a \\ starts an unknown escape sequence");
-    for (int i = 0; i < 4; i++, self->at++)
-        if (hex_digit(peek(self)) < 0)
-            return refuse(self, "\\u must be followed by four hexadecimal digits");
-    return true;
-}
-
-/* From the opening quotation mark to behind the closing one. */
-static bool read_string(struct document *self)
-{
-    self->at++;
-    for (;;) {
-        int c = peek(self);
-        if (c < 0)
-            return refuse(self, "a string does not end");
-        if (c < 0x20)
-            return refuse(self, "a string holds a control character; write it as \\u00XX");
-        self->at++;
-        if (c == '"')
-            return true;
-        if (c == '\\' && !read_escape(self))
-            return false;
-    }
-}
-
-static bool read_digits(struct document *self)
-{
-    size_t from = self->at;
-    while (peek(self) >= '0' && peek(self) <= '9')
-        self->at++;
-    return self->at > from ? true : refuse(self, "a number lacks a digit");
-}
-
-static bool read_number(struct document *self)
-{
-    if (peek(self) == '-')
-        self->at++;
-    if (peek(self) == '0')
-        self->at++;
-    else if (!read_digits(self))
-        return false;
-    if (peek(self) == '.') {
-        self->at++;
-        if (!read_digits(self))
-            return false;
-    }
-    if (peek(self) == 'e' || peek(self) == 'E') {
-        self->at++;
-        if (peek(self) == '+' || peek(self) == '-')
-            self->at++;
-        return read_digits(self);
-    }
-    return true;
-}
-
-static bool read_word(struct document *self, const char *word)
-{
-    size_t size = strlen(word);
-    if (self->size - self->at < size || memcmp(self->text + self->at, word, size) != 0)
-        return refuse(self, "expected a value");
-    self->at += size;
-    return true;
-}
-
-/* Notes a member, and gives its number; what becomes of it is filled in later. */
-static bool note(struct document *self, uint32_t *number)
-{
-    *number = self->count;
-    if (!self->noted || self->arrays > 0)
+    if (self->count < self->capacity)
         return true;
-    if (self->count == self->capacity) {
-        uint32_t capacity = self->capacity == 0 ? 16 : self->capacity * 2;
-        struct member *grown = memory__reallocate(self->members, capacity * sizeof(*grown));
-        if (grown == NULL) {
-            self->status = SLUICE_MEMORY;
-            self->why = "there is no memory to read it";
-            return false;
-        }
-        self->members = grown;
-        self->capacity = capacity;
-    }
-    self->members[self->count++] = (struct member){0};
+    uint32_t capacity = self->capacity == 0 ? 16 : self->capacity * 2;
+    struct member *grown = memory__reallocate(self->members, capacity * sizeof(*grown));
+    self->out_of_memory = grown == NULL;
+    if (grown == NULL)
+        return false;
+    self->members = grown;
+    self->capacity = capacity;
     return true;
 }
 
-static bool read_value(struct document *self);
-
-static bool read_member(struct document *self)
+/* Passes a value, and notes it and the members in it. */
+static const char *note_value(struct document *self, struct json_text name, const char *at, size_t depth)
 {
-    uint32_t number;
-    size_t name = self->at + 1;
-    if (peek(self) != '"')
-        return refuse(self, "expected a member's name");
-    if (!read_string(self) || !note(self, &number))
-        return false;
-    size_t name_end = self->at - 1;
-    skip_space(self);
-    if (peek(self) != ':')
-        return refuse(self, "expected a colon after a member's name");
-    self->at++;
-    skip_space(self);
-    size_t value = self->at;
-    if (!read_value(self))
-        return false;
-    if (self->noted && self->arrays == 0)
-        self->members[number] = (struct member){.name = (uint32_t)name,
-                                                .name_end = (uint32_t)name_end,
-                                                .value = (uint32_t)value,
-                                                .value_end = (uint32_t)self->at,
+    struct json_parser *parser = &self->parser;
+    struct json_items items;
+    if (!reserve_member(self))
+        return NULL;
+    const uint32_t number = self->count++;
+    if (at < parser->end && *at == '{')
+        for (bool more = json_items_first(parser, at, depth, &items); more; more = json_items_next(parser, &items))
+            items.at = note_value(self, items.name, items.at, depth + 1);
+    else
+        items.at = json_parse_value(parser, at, depth);
+    if (items.at != NULL)
+        self->members[number] = (struct member){.name = (uint32_t)(name.data - self->text),
+                                                .name_end = (uint32_t)(name.data + name.size - self->text),
+                                                .value = (uint32_t)(at - self->text),
+                                                .value_end = (uint32_t)(items.at - self->text),
                                                 .after = self->count};
-    return true;
+    return items.at;
 }
 
-/* What lies between brackets: members or values, with commas between them. */
-static bool read_items(struct document *self, bool (*item)(struct document *self), char close, const char *why)
+static enum sluice_status refuse(struct document *self, enum sluice_status status, const char *at, const char *why)
 {
-    self->at++;
-    skip_space(self);
-    if (peek(self) == close) {
-        self->at++;
-        return true;
-    }
-    for (;;) {
-        if (!item(self))
-            return false;
-        skip_space(self);
-        int c = peek(self);
-        if (c != ',' && c != close)
-            return refuse(self, why);
-        self->at++;
-        if (c == close)
-            return true;
-        skip_space(self);
-    }
-}
-
-static bool read_value(struct document *self)
-{
-    bool ok;
-    switch (peek(self)) {
-    case '{':
-    case '[':
-        if (++self->depth > DELTA_JSON_DEPTH_MAX)
-            return refuse(self, "objects and arrays are nested deeper than the limit of 200 levels");
-        if (peek(self) == '{') {
-            ok = read_items(self, read_member, '}', "expected a comma or }");
-        } else {
-            self->arrays++;
-            ok = read_items(self, read_value, ']', "expected a comma or ]");
-            self->arrays--;
-        }
-        self->depth--;
-        return ok;
-    case '"':
-        return read_string(self);
-    case 't':
-        return read_word(self, "true");
-    case 'f':
-        return read_word(self, "false");
-    case 'n':
-        return read_word(self, "null");
-    default:
-        return peek(self) == '-' || (peek(self) >= '0' && peek(self) <= '9') ? read_number(self)
-                                                                             : refuse(self, "expected a value");
-    }
+    (void)json_parse_fail(&self->parser, at, why);
+    return status;
 }
 
 static enum sluice_status read_text(struct slice text, bool noted, struct document *out)
 {
-    uint32_t whole;
-    *out = (struct document){.text = text.data, .size = text.size, .noted = noted};
-    if (text.size > DELTA_JSON_BYTES_MAX) {
-        out->status = SLUICE_TOO_LARGE;
-        out->why = "a JSON merge patch and its target are each limited to 4 MiB; use another kind of patch";
-        return out->status;
-    }
-    if (!text_utf8_valid(text.data, text.size)) {
-        (void)refuse(out, "a text that is not valid UTF-8 begins");
-        return out->status;
-    }
-    if (!note(out, &whole))
-        return out->status;
-    skip_space(out);
-    size_t from = out->at;
-    if (!read_value(out))
-        return out->status;
-    if (noted)
-        out->members[0] = (struct member){.value = (uint32_t)from, .value_end = (uint32_t)out->at, .after = out->count};
-    skip_space(out);
-    if (out->at < out->size)
-        (void)refuse(out, "something follows the value");
-    return out->status;
+    const char *start = text.size > 0 ? text.data : "", *end = start + text.size;
+    *out = (struct document){.text = start,
+                             .size = text.size,
+                             .parser = {.end = end, .depth_max = DELTA_JSON_DEPTH_MAX, .failed_at = start}};
+    if (text.size > DELTA_JSON_BYTES_MAX)
+        return refuse(out, SLUICE_TOO_LARGE, start,
+                      "a JSON merge patch and its target are each limited to 4 MiB; use another kind of patch");
+    if (!text_utf8_valid(text.data, text.size))
+        return refuse(out, SLUICE_INVALID, start, "a text that is not valid UTF-8 begins");
+    const char *at = json_skip_space(start, end);
+    at = noted ? note_value(out, (struct json_text){start, 0}, at, 0) : json_parse_value(&out->parser, at, 0);
+    if (out->parser.why == json_parse_too_deep)
+        out->parser.why = "objects and arrays are nested deeper than the limit of 200 levels";
+    if (at == NULL)
+        return out->out_of_memory ? SLUICE_MEMORY : SLUICE_INVALID;
+    at = json_skip_space(at, end);
+    return at == end ? SLUICE_OK : refuse(out, SLUICE_INVALID, at, "something follows the value");
 }
 
 enum sluice_status delta__json_check(struct slice text, const char **why, size_t *at)
 {
     struct document document;
     enum sluice_status status = read_text(text, false, &document);
-    *why = document.why;
-    *at = document.at;
+    *why = document.parser.why;
+    *at = (size_t)(document.parser.failed_at - document.text);
     return status;
-}
-
-/* ---- Names: the same where they mean the same, however they are written ---- */
-
-static uint32_t next_character(const uint8_t **at)
-{
-    static const char letters[] = "bfnrt", meant[] = "\b\f\n\r\t";
-    const uint8_t *text = *at;
-    if (text[0] == '\\' && text[1] == 'u') {
-        uint32_t unit = 0;
-        for (int i = 2; i < 6; i++)
-            unit = unit * 16 + (uint32_t)hex_digit(text[i]);
-        *at += 6;
-        const uint8_t *low = *at;
-        if (unit < 0xd800 || unit > 0xdbff || low[0] != '\\' || low[1] != 'u')
-            return unit;
-        uint32_t second = 0;
-        for (int i = 2; i < 6; i++)
-            second = second * 16 + (uint32_t)hex_digit(low[i]);
-        if (second < 0xdc00 || second > 0xdfff)
-            return unit;
-        *at += 6;
-        return 0x10000 + ((unit - 0xd800) << 10) + (second - 0xdc00);
-    }
-    if (text[0] == '\\') {
-        const char *letter = strchr(letters, text[1]);
-        *at += 2;
-        return letter == NULL ? text[1] : (uint32_t)meant[letter - letters];
-    }
-    int more = text[0] < 0x80 ? 0 : text[0] < 0xe0 ? 1 : text[0] < 0xf0 ? 2 : 3;
-    uint32_t character = more == 0 ? text[0] : text[0] & (0x3fu >> more);
-    for (int i = 1; i <= more; i++)
-        character = character << 6 | (text[i] & 0x3f);
-    *at += 1 + more;
-    return character;
-}
-
-struct name {
-    const uint8_t *from, *to; /* a quotation mark stands at `to` */
-};
-
-/* By characters; those of UTF-8 sort as its bytes do. */
-static int compare_names(struct name a, struct name b)
-{
-    size_t a_size = (size_t)(a.to - a.from), b_size = (size_t)(b.to - b.from);
-    if (memchr(a.from, '\\', a_size) == NULL && memchr(b.from, '\\', b_size) == NULL) {
-        int order = memcmp(a.from, b.from, a_size < b_size ? a_size : b_size);
-        return order != 0 ? order : (a_size > b_size) - (a_size < b_size);
-    }
-    while (a.from < a.to && b.from < b.to) {
-        uint32_t left = next_character(&a.from), right = next_character(&b.from);
-        if (left != right)
-            return left < right ? -1 : 1;
-    }
-    return (a.from < a.to) - (b.from < b.to);
 }
 
 /* ---- Merging ---- */
 
 /* A member of a patch's object: what it names in the target. */
 struct wanted {
-    struct name name;
+    struct json_text name;
     uint32_t number; /* of the member; they are sorted by name, then by this */
     uint32_t target; /* the last member of the target with this name; 0: none */
     bool shadowed;   /* the patch names it again further on */
@@ -345,15 +124,15 @@ static void emit(struct merge *self, const void *bytes, size_t size)
     self->size += size;
 }
 
-static struct name name_of(const struct document *document, const struct member *member)
+static struct json_text name_of(const struct document *document, const struct member *member)
 {
-    return (struct name){document->text + member->name, document->text + member->name_end};
+    return (struct json_text){document->text + member->name, member->name_end - member->name};
 }
 
 static int compare_wanted(const void *left, const void *right)
 {
     const struct wanted *a = left, *b = right;
-    int order = compare_names(a->name, b->name);
+    int order = json_string_compare(a->name, b->name);
     return order != 0 ? order : (a->number > b->number) - (a->number < b->number);
 }
 
@@ -376,17 +155,17 @@ static struct wanted *gather(struct merge *self, uint32_t object, uint32_t *coun
         wanted[at++] = (struct wanted){.name = name_of(self->patch, &members[i]), .number = i};
     qsort(wanted, *count, sizeof(*wanted), compare_wanted);
     for (uint32_t i = 0; i + 1 < *count; i++)
-        wanted[i].shadowed = compare_names(wanted[i].name, wanted[i + 1].name) == 0;
+        wanted[i].shadowed = json_string_compare(wanted[i].name, wanted[i + 1].name) == 0;
     return wanted;
 }
 
 /* The one that counts of those with this name; NULL: the patch does not name it. */
-static struct wanted *find(struct wanted *wanted, uint32_t count, struct name name)
+static struct wanted *find(struct wanted *wanted, uint32_t count, struct json_text name)
 {
     uint32_t low = 0, high = count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        int order = compare_names(wanted[middle].name, name);
+        int order = json_string_compare(wanted[middle].name, name);
         if (order == 0 && !wanted[middle].shadowed)
             return &wanted[middle];
         if (order <= 0)
@@ -418,7 +197,7 @@ static void emit_name(struct merge *self, const struct document *document, uint3
     if (!*first)
         emit(self, ",", 1);
     *first = false;
-    emit(self, document->text + at->name - 1, at->value - at->name + 1);
+    emit(self, document->text + at->name, at->value - at->name);
 }
 
 static void merge_objects(struct merge *self, uint32_t target, uint32_t patch, struct wanted *wanted, uint32_t count)
