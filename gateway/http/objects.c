@@ -12,6 +12,7 @@
 #include "gateway/service/invoke.h"
 #include "gateway/service/times.h"
 #include "gateway/text/media.h"
+#include "gateway/text/parse_date.h"
 
 #define CONDITION_ATTEMPTS_MAX 4
 

@@ -1,6 +1,7 @@
 #include "gateway/text/parse.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,14 +9,7 @@
 
 #include "core/base/clock.h"
 #include "protocol/duration.h"
-
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
+#include "protocol/hex.h"
 
 bool parse_percent(const char *text, size_t size, char *out, size_t *out_size)
 {
@@ -25,7 +19,8 @@ bool parse_percent(const char *text, size_t size, char *out, size_t *out_size)
         if (c == '%') {
             if (size - i < 3)
                 return false;
-            int high = hex_digit(text[i + 1]), low = hex_digit(text[i + 2]);
+            int high = hex_digit((char)tolower((uint8_t)text[i + 1])),
+                low = hex_digit((char)tolower((uint8_t)text[i + 2]));
             if (high < 0 || low < 0)
                 return false;
             c = (char)(high << 4 | low);

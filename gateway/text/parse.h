@@ -84,12 +84,6 @@ struct parse_range {
 /* False where a single byte range is malformed ("bytes=5-2", "bytes=x"). */
 bool parse_range(const char *text, struct parse_range *out);
 
-/* An HTTP date (RFC 9110, 5.6.7), all three forms, to whole seconds since 1970; false where it is none. */
-bool parse_http_date(const char *text, int64_t *out_seconds);
-/* "Mon, 23 Nov 2026 02:40:00 GMT". */
-#define PARSE_HTTP_DATE_BYTES 32
-void parse_http_date_format(int64_t seconds, char out[PARSE_HTTP_DATE_BYTES]);
-
 /* Does Accept name this media type itself (not by a wildcard), with a quality that is not zero? */
 bool parse_accepts(const char *accept, const char *type);
 /* The same, and with a higher quality than it gives `other`. */

@@ -9,6 +9,7 @@
 #include "gateway/text/emit.h"
 #include "gateway/text/media.h"
 #include "gateway/text/parse.h"
+#include "gateway/text/parse_date.h"
 #include "protocol/base64.h"
 #include "protocol/lambda/lambda_limits.h"
 

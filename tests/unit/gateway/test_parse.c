@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "gateway/text/parse.h"
+#include "gateway/text/parse_date.h"
 #include "protocol/base64.h"
 
 static bool percent(const char *text, char out[64])
@@ -173,7 +174,8 @@ Test(parse, http_dates_in_all_three_forms)
                                "Sun, 06 Nov 1994 08:49:37 CET",
                                "Sun, 31 Feb 1994 08:49:37 GMT",
                                "Sun, 06 Nov 1994 24:49:37 GMT",
-                               "Sun, 6 Nov 1994 08:49:37 GMT",
+                               "Sun, 06 Nov 94 08:49:37 GMT",
+                               "infinite-future",
                                "1994-11-06T08:49:37Z"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
         cr_expect_not(parse_http_date(bad[i], &seconds), "%s", bad[i]);
