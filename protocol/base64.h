@@ -1,4 +1,4 @@
-/* Base64 (RFC 4648). OpenSSL's decoder has no URL alphabet, and accepts several texts for one value. */
+/* Base64 (RFC 4648) by OpenSSL, with the URL alphabet and the strict checks that it lacks. */
 #ifndef PROTOCOL_BASE64_H
 #define PROTOCOL_BASE64_H
 

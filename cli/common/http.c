@@ -13,6 +13,7 @@
 #include "cli/common/http_check.h"
 #include "cli/common/retry.h"
 #include "core/base/clock.h"
+#include "protocol/hex.h"
 #include "protocol/lambda/lambda_limits.h"
 
 #define ERROR_BYTES_MAX    (1u << 20)
@@ -144,8 +145,7 @@ void http_add_idempotency(const struct cli_common *common, struct http_request *
             cli_complain(common, "cannot get random bytes");
             exit(CLI_ERROR);
         }
-        for (size_t i = 0; i < sizeof(random); i++)
-            snprintf(text + 2 * i, 3, "%02x", random[i]);
+        hex_write(random, sizeof(random), text);
         given = text;
     }
     http_add(common, request, "Idempotency-Key", given);

@@ -14,6 +14,7 @@
 
 #include "cli/up/up.h"
 #include "core/base/crc.h"
+#include "protocol/hex.h"
 
 #define SHM_NAME_MAX 100 /* of the fabric's addresses on one host */
 
@@ -247,8 +248,9 @@ static bool settle(struct up *self, const struct layout *layout)
         cli_complain(&self->common, "cannot get random bytes");
         return false;
     }
-    snprintf(self->cluster, sizeof(self->cluster), "sluice-up-%02x%02x%02x%02x%02x%02x%02x%02x", random[0], random[1],
-             random[2], random[3], random[4], random[5], random[6], random[7]);
+    char digits[2 * sizeof(random) + 1];
+    hex_write(random, sizeof(random), digits);
+    snprintf(self->cluster, sizeof(self->cluster), "sluice-up-%s", digits);
     if (self->nodes == 0)
         self->nodes = 1;
     return true;

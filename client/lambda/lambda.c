@@ -18,6 +18,7 @@
 #include "client/lambda/outdated.h"
 #include "client/lambda/triggers__.h"
 #include "client/objects/objects__.h"
+#include "protocol/hex.h"
 #include "protocol/lambda/backfill.h"
 #include "protocol/lambda/batches.h"
 #include "protocol/lambda/bundle.h"
@@ -581,8 +582,7 @@ bool lambda_job__hash_file(struct lambda_job *self)
         ERR_clear_error();
         return false;
     }
-    for (unsigned int i = 0; i < size && 2 * i + 2 < sizeof(self->sha256); i++)
-        snprintf(self->sha256 + 2 * i, 3, "%02x", digest[i]);
+    hex_write(digest, sizeof(self->sha256) / 2, self->sha256);
     return true;
 }
 

@@ -4,13 +4,13 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 
 #include "core/base/clock.h"
 #include "protocol/time_unit.h"
 
-#define DAY_S        86400
-#define DAYS_TO_1970 719468 /* from 1 March of year 0 */
-#define BLANKS       " \t\r\n"
+#define DAY_S  86400
+#define BLANKS " \t\r\n"
 
 static const char not_a_time[] = "not a time such as 2026-11-23T02:40:00Z, 2026-11-23 03:40+01:00, 1795401600s, or "
                                  "nanoseconds since 1970";
@@ -121,22 +121,16 @@ struct calendar {
     struct cursor decimals;
 };
 
-/* Years begin in March here, so that a leap day is a year's last (Hinnant, "chrono-Compatible Low-Level Date
- * Algorithms"). */
-static int64_t days_since_1970(const struct calendar *self)
+/* False: there is no such time. */
+static bool to_seconds(const struct calendar *self, int64_t *out)
 {
-    int64_t year = self->year - (self->month <= 2), year_of_era = year % 400;
-    int64_t day_of_year = (153 * (self->month > 2 ? self->month - 3 : self->month + 9) + 2) / 5 + self->day - 1;
-    return year / 400 * 146097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - DAYS_TO_1970;
-}
-
-static bool exists(const struct calendar *self)
-{
-    static const int month_days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
-    bool leap = self->year % 4 == 0 && (self->year % 100 != 0 || self->year % 400 == 0);
-    return self->year >= 1 && self->month >= 1 && self->month <= 12 && self->day >= 1 &&
-           self->day <= month_days[self->month - 1] + (self->month == 2 && leap) && self->hour <= 23 &&
-           self->minute <= 59 && self->second <= 60 && self->zone_hour <= 23 && self->zone_minute <= 59;
+    struct tm date = {.tm_year = self->year - 1900, .tm_mon = self->month - 1, .tm_mday = self->day};
+    const int64_t minutes =
+        (self->hour - self->zone_sign * self->zone_hour) * 60 + self->minute - self->zone_sign * self->zone_minute;
+    *out = timegm(&date) + minutes * 60 + self->second;
+    /* timegm moves a date that does not exist to another month. */
+    return self->year >= 1 && date.tm_mon == self->month - 1 && self->hour <= 23 && self->minute <= 59 &&
+           self->second <= 60 && self->zone_hour <= 23 && self->zone_minute <= 59;
 }
 
 /* Two digits after `separator`, which ISO 8601's basic format leaves out. */
@@ -189,11 +183,9 @@ static const char *parse_calendar(struct cursor text, bool basic, struct timesta
     const char *error = parse_fields(text, basic, &time);
     if (error != NULL)
         return error;
-    if (!exists(&time))
+    int64_t seconds = 0;
+    if (!to_seconds(&time, &seconds))
         return no_such_time;
-    int64_t minutes =
-        (time.hour - time.zone_sign * time.zone_hour) * 60 + time.minute - time.zone_sign * time.zone_minute;
-    int64_t seconds = days_since_1970(&time) * DAY_S + minutes * 60 + time.second;
     /* A leap second ends a day of UTC. It counts as the next day's first, as in POSIX. */
     if (time.second == 60 && seconds % DAY_S != 0)
         return no_such_time;

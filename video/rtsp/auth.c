@@ -7,6 +7,7 @@
 #include <sys/random.h>
 
 #include "cli/common/cli.h"
+#include "protocol/hex.h"
 
 #define HASH_TEXT_BYTES (2 * EVP_MAX_MD_SIZE + 1)
 
@@ -129,8 +130,7 @@ static void hash(const EVP_MD *algorithm, const char *const *parts, char out[HAS
     unsigned size = 0;
     *out = '\0';
     if (EVP_Digest(text.data, text.size, digest, &size, algorithm, NULL) == 1)
-        for (size_t i = 0; i < size; i++)
-            (void)snprintf(out + 2 * i, 3, "%02x", digest[i]);
+        hex_write(digest, size, out);
     bytes_free(&text);
 }
 

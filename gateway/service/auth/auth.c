@@ -1,5 +1,6 @@
 #include "gateway/service/auth/auth.h"
 
+#include <ctype.h>
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
 #include <stdlib.h>
@@ -9,6 +10,7 @@
 #include "core/base/options/reload.h"
 #include "core/base/text.h"
 #include "gateway/service/auth/auth__.h"
+#include "protocol/hex.h"
 #include "protocol/reservation.h"
 
 #define INTERNAL_PREFIX "_sluice/"
@@ -80,35 +82,14 @@ static bool has_prefix(const char *text, size_t size, const char *prefix)
     return size >= strlen(prefix) && memcmp(text, prefix, strlen(prefix)) == 0;
 }
 
-static int hex_value(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 bool auth__hex_read(const char *hex, uint8_t out[AUTH_DIGEST_BYTES])
 {
-    if (strlen(hex) != 2 * AUTH_DIGEST_BYTES)
+    char lower[2 * AUTH_DIGEST_BYTES];
+    if (strlen(hex) != sizeof(lower))
         return false;
-    for (size_t i = 0; i < AUTH_DIGEST_BYTES; i++) {
-        int high = hex_value(hex[2 * i]), low = hex_value(hex[2 * i + 1]);
-        if (high < 0 || low < 0)
-            return false;
-        out[i] = (unsigned char)(high << 4 | low);
-    }
-    return true;
-}
-
-void auth__hex_write(const uint8_t *data, size_t size, char *out)
-{
-    static const char digits[] = "0123456789abcdef";
-    for (size_t i = 0; i < size; i++) {
-        *out++ = digits[data[i] >> 4];
-        *out++ = digits[data[i] & 15];
-    }
-    *out = '\0';
+    for (size_t i = 0; i < sizeof(lower); i++)
+        lower[i] = (char)tolower((unsigned char)hex[i]);
+    return hex_read(lower, out, AUTH_DIGEST_BYTES);
 }
 
 const char *auth_role_name(enum auth_role role)

@@ -84,8 +84,6 @@ const char *auth__grant_parse(const char *text, struct auth_grant *out);
 /* The subject's grants as an array of such texts. NULL: no memory. */
 json_t *auth__grants_describe(const struct auth_subject *subject);
 bool auth__hex_read(const char *hex, uint8_t out[AUTH_DIGEST_BYTES]);
-/* Writes 2 * size digits and a zero byte. */
-void auth__hex_write(const uint8_t *data, size_t size, char *out);
 uint64_t auth__now_ns(const struct auth *self);
 
 /* --- auth_file.c --- */

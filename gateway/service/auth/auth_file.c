@@ -9,8 +9,10 @@
 #include "core/base/http_client.h"
 #include "core/base/log/log.h"
 #include "core/base/options/reload.h"
+#include "core/base/text_file.h"
 #include "gateway/service/auth/auth__.h"
 #include "protocol/bom.h"
+#include "protocol/hex.h"
 
 #define TOKENS_FILE_BYTES_MAX (4u << 20)
 #define TOKEN_BYTES_MIN       16u
@@ -84,7 +86,7 @@ static struct auth_subject **group(struct auth *self, struct entry *entries, siz
         if (subject == NULL || memcmp(subject->digest, entry->digest, AUTH_DIGEST_BYTES) != 0) {
             /* Without a name the digest's beginning tells subjects apart. */
             char name[2 * 8 + 1];
-            auth__hex_write(entry->digest, 8, name);
+            hex_write(entry->digest, 8, name);
             subject = auth__subject_create(self, AUTH_KIND_FILE, entry->subject != NULL ? entry->subject : name);
             subjects[(*count)++] = subject;
         }
@@ -174,22 +176,19 @@ enum sluice_status auth_replace_from_json(struct auth *self, const char *text, s
 
 static enum sluice_status replace_from_file(struct auth *self, const char *path, char *error, size_t error_size)
 {
+    struct bytes text = {0};
     FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        snprintf(error, error_size, "cannot read the tokens file %s: %s", path, strerror(errno));
-        return SLUICE_IO;
-    }
-    char *text = malloc(TOKENS_FILE_BYTES_MAX);
-    size_t size = text != NULL ? fread(text, 1, TOKENS_FILE_BYTES_MAX, file) : 0;
+    const char *why = text_file_read(file, TOKENS_FILE_BYTES_MAX, "it is larger than 4 MiB", &text);
+    if (file != NULL)
+        fclose(file);
     enum sluice_status status = SLUICE_IO;
-    if (text == NULL || ferror(file) || size == TOKENS_FILE_BYTES_MAX)
-        snprintf(error, error_size, "cannot read the tokens file %s, or it is larger than 4 MiB", path);
+    if (why != NULL)
+        snprintf(error, error_size, "cannot read the tokens file %s: %s", path, why);
     else
-        status = auth_replace_from_json(self, text, size, error, error_size);
-    if (text != NULL)
-        OPENSSL_cleanse(text, size);
-    free(text);
-    fclose(file);
+        status = auth_replace_from_json(self, (const char *)text.data, text.size, error, error_size);
+    if (text.data != NULL)
+        OPENSSL_cleanse(text.data, text.size);
+    bytes_free(&text);
     return status;
 }
 

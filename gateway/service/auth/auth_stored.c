@@ -13,6 +13,7 @@
 
 #include "core/base/log/log.h"
 #include "gateway/service/auth/auth__.h"
+#include "protocol/hex.h"
 
 #define ID_TIME_DIGITS  11
 #define EXPIRED_KEPT_NS (3600 * NS_PER_S)
@@ -56,14 +57,14 @@ bool auth__token_generate(uint64_t now_ns, char id[TOKEN_ID_LENGTH + 1], char to
     char time[17];
     if (RAND_priv_bytes(secret, sizeof(secret)) != 1 || RAND_bytes(suffix, sizeof(suffix)) != 1)
         return false;
-    auth__hex_write(suffix, sizeof(suffix), id);
+    hex_write(suffix, sizeof(suffix), id);
     snprintf(time, sizeof(time), "%0*" PRIx64, ID_TIME_DIGITS, now_ns / NS_PER_MS);
     memcpy(id, time, ID_TIME_DIGITS);
     int length = snprintf(token, TOKEN_TEXT_LENGTH + 1, TOKEN_TEXT_PREFIX "%s_", id);
-    auth__hex_write(secret, sizeof(secret), token + length);
+    hex_write(secret, sizeof(secret), token + length);
     SHA256((const unsigned char *)token, TOKEN_TEXT_LENGTH, digest);
     SHA256(digest, sizeof(digest), twice);
-    auth__hex_write(twice, sizeof(twice), verifier);
+    hex_write(twice, sizeof(twice), verifier);
     OPENSSL_cleanse(secret, sizeof(secret));
     return true;
 }
@@ -234,7 +235,7 @@ struct auth_usage auth__stored_usage(const struct auth_subject *creator)
     if (auth_everything(creator, AUTH_ADMIN, &why) != SLUICE_OK) {
         uint8_t digest[AUTH_DIGEST_BYTES];
         SHA256((const unsigned char *)auth_subject_name(creator), strlen(auth_subject_name(creator)), digest);
-        auth__hex_write(digest, TOKEN_ID_LENGTH / 2, usage.owner);
+        hex_write(digest, TOKEN_ID_LENGTH / 2, usage.owner);
     }
     pthread_mutex_lock(&self->lock);
     const struct auth_stored *own = creator->kind == AUTH_KIND_STORED ? find(self, creator->id) : NULL;
