@@ -10,6 +10,7 @@
 #include "core/base/clock.h"
 #include "core/base/options/option.h"
 #include "core/base/timestamp.h"
+#include "protocol/file_type.h"
 
 #define DEFAULT_URL        "http://127.0.0.1:8080"
 #define DEFAULT_TIMEOUT_MS 5000u
@@ -283,42 +284,8 @@ const char *cli_duration_text(const char *text, char scratch[DURATION_TEXT_BYTES
 
 const char *cli_content_type(const char *path)
 {
-    static const struct {
-        const char *extension, *type;
-    } known[] = {{"avif", "image/avif"},
-                 {"bin", "application/octet-stream"},
-                 {"csv", "text/csv"},
-                 {"gif", "image/gif"},
-                 {"gz", "application/gzip"},
-                 {"htm", "text/html"},
-                 {"html", "text/html"},
-                 {"jpeg", "image/jpeg"},
-                 {"jpg", "image/jpeg"},
-                 {"js", "text/javascript"},
-                 {"json", "application/json"},
-                 {"md", "text/markdown"},
-                 {"mp3", "audio/mpeg"},
-                 {"mp4", "video/mp4"},
-                 {"ndjson", "application/x-ndjson"},
-                 {"pdf", "application/pdf"},
-                 {"png", "image/png"},
-                 {"svg", "image/svg+xml"},
-                 {"tar", "application/x-tar"},
-                 {"txt", "text/plain"},
-                 {"wasm", "application/wasm"},
-                 {"wav", "audio/wav"},
-                 {"webm", "video/webm"},
-                 {"webp", "image/webp"},
-                 {"xml", "application/xml"},
-                 {"yaml", "application/yaml"},
-                 {"yml", "application/yaml"},
-                 {"zip", "application/zip"}};
-    const char *name = strrchr(path, '/');
-    const char *dot = strrchr(name != NULL ? name : path, '.');
-    for (size_t i = 0; dot != NULL && i < sizeof(known) / sizeof(known[0]); i++)
-        if (strcasecmp(dot + 1, known[i].extension) == 0)
-            return known[i].type;
-    return "application/octet-stream";
+    const char *type = file_type_of(path);
+    return type != NULL ? type : "application/octet-stream";
 }
 
 /* --- URLs -------------------------------------------------------------------------------------------------------- */

@@ -1,9 +1,11 @@
 /* Serves the web console's files. They hold no data of the store, so they need no token. */
 #include "gateway/http/console.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "gateway/http/http__.h"
+#include "protocol/file_type.h"
 
 /* Trusted Types without a policy make the browser refuse to turn a string into markup or into the address of a script,
  * so stored text stays text even if the console has a mistake. The exception is import(), which it must not use:
@@ -12,19 +14,12 @@ static const char policy[] = "default-src 'none'; script-src 'self'; style-src '
                              "media-src 'self' blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; "
                              "frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-static const char *content_type(const char *name)
+static void add_content_type(struct MHD_Response *response, const char *name)
 {
-    static const struct {
-        const char *extension, *type;
-    } types[] = {{".html", "text/html; charset=utf-8"},
-                 {".js", "text/javascript; charset=utf-8"},
-                 {".css", "text/css; charset=utf-8"},
-                 {".svg", "image/svg+xml"}};
-    const char *extension = strrchr(name, '.');
-    for (size_t i = 0; extension != NULL && i < sizeof(types) / sizeof(types[0]); i++)
-        if (strcmp(extension, types[i].extension) == 0)
-            return types[i].type;
-    return "text/plain; charset=utf-8";
+    char header[64];
+    const char *type = file_type_of(name);
+    (void)snprintf(header, sizeof(header), "%s; charset=utf-8", type != NULL ? type : "text/plain");
+    reply__header(response, "Content-Type", header);
 }
 
 static void serve(struct request *request, const char *name)
@@ -39,7 +34,7 @@ static void serve(struct request *request, const char *name)
     struct MHD_Response *response =
         MHD_create_response_from_buffer(file->size, (void *)(uintptr_t)file->data, MHD_RESPMEM_PERSISTENT);
     if (response != NULL) {
-        reply__header(response, "Content-Type", content_type(name));
+        add_content_type(response, name);
         reply__header(response, "ETag", file->tag);
         reply__header(response, "Cache-Control", "no-cache");
         reply__header(response, "Content-Security-Policy", policy);
