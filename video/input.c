@@ -6,8 +6,8 @@
 #include <libavutil/opt.h>
 #include <pthread.h>
 
+#include "cli/common/credential.h"
 #include "core/base/clock.h"
-#include "protocol/bom.h"
 #include "video/camera.h"
 #include "video/mjpeg.h"
 #include "video/rtsp/choice.h"
@@ -93,20 +93,12 @@ enum input_result input_explain(struct input *self, int code)
 /* Returns NULL, or what is wrong. */
 static const char *read_password(const char *path, char out[PASSWORD_BYTES])
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return strerror(errno);
-    const size_t size = fread(out, 1, PASSWORD_BYTES - 1, file), mark = bom_size(out, size);
-    const int error = ferror(file) ? errno : 0;
-    (void)fclose(file);
-    if (error != 0)
-        return strerror(error);
-    out[size] = '\0';
-    if (strlen(out) != size)
-        return "it contains zero bytes; if it is UTF-16, save it as UTF-8";
-    memmove(out, out + mark, size - mark + 1);
-    out[strcspn(out, "\r\n")] = '\0';
-    return *out == '\0' ? "its first line is empty" : NULL;
+    struct bytes password = {0};
+    const char *why = credential_read_password(path, &password);
+    if (why == NULL && snprintf(out, PASSWORD_BYTES, "%s", cli_text(&password)) >= PASSWORD_BYTES)
+        why = "its first line is longer than 255 bytes";
+    bytes_free(&password);
+    return why;
 }
 
 enum input_result input_url(struct input *self, struct bytes *out)

@@ -1,11 +1,10 @@
 #include "cli/apply/source.h"
 
 #include <ctype.h>
-#include <iconv.h>
 #include <stdarg.h>
 
 #include "core/base/text.h"
-#include "protocol/bom.h"
+#include "core/base/text_file.h"
 
 #define ANCHORS_MAX    256U
 #define DIRECTIVES_MAX 256U
@@ -43,36 +42,15 @@ static size_t line_at(const struct bytes *text, size_t offset)
     return line;
 }
 
-static bool from_utf16(struct bytes *text)
-{
-    struct bytes result = {0};
-    iconv_t converter = iconv_open("UTF-8", "UTF-16");
-    if ((intptr_t)converter == -1)
-        return false;
-    cli_must_status(bytes_reserve(&result, 2 * text->size));
-    char *from = (char *)text->data, *to = (char *)result.data;
-    size_t left = text->size, space = result.capacity;
-    const bool good = iconv(converter, &from, &left, &to, &space) != (size_t)-1;
-    (void)iconv_close(converter);
-    result.size = result.capacity - space;
-    bytes_free(text);
-    *text = result;
-    return good;
-}
-
 bool source_decode(struct bytes *text, struct source_error *error)
 {
-    if ((strncmp(cli_text(text), "\xff\xfe", 2) == 0 || strncmp(cli_text(text), "\xfe\xff", 2) == 0) &&
-        !from_utf16(text))
-        return source_fail(error, line_at(text, text->size), "this UTF-16 cannot be read; save the file as UTF-8");
-    const size_t mark = bom_size(cli_text(text), text->size);
-    text->size -= mark;
-    if (mark > 0)
-        memmove(text->data, text->data + mark, text->size);
+    const char *why = text_file_decode(text);
+    if (why != NULL)
+        return source_fail(error, line_at(text, text->size), "%s", why);
     const char *all = cli_text(text);
     for (size_t at = 0, size = 0; at < text->size; at += size + 1) {
         size = strcspn(all + at, "\n");
-        if (!text_utf8_valid(all + at, size) || (at + size < text->size && all[at + size] == '\0'))
+        if (!text_utf8_valid(all + at, size))
             return source_fail(error, line_at(text, at), "this is not text in UTF-8; save the file in that encoding");
     }
     return true;

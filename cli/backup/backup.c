@@ -17,7 +17,7 @@
 #include "cli/common/http.h"
 #include "cli/common/partial.h"
 #include "core/base/clock.h"
-#include "protocol/bom.h"
+#include "core/base/text_file.h"
 
 #define SILENCE_SECONDS 600 /* a block may be of many shards' answers, each of which may take the timeout */
 #define ATTEMPTS_MAX    3
@@ -353,7 +353,7 @@ static char *read_since(struct backup *self)
         backup_links_free(links, count);
     } else if (cli_read_file(&self->common, self->since, &text)) {
         json_error_t error;
-        json_t *manifest = bom_json_load((const char *)text.data, text.size, 0, &error);
+        json_t *manifest = text_file_decode(&text) == NULL ? json_loads(cli_text(&text), 0, &error) : NULL;
         const char *found = json_string_value(json_object_get(manifest, "next"));
         if (found != NULL)
             next = cli_must(strdup(found));

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/common/credential.h"
 #include "protocol/bom.h"
 
 #define POLL_MS            100
@@ -93,23 +94,14 @@ static int set_credentials(struct broker *self)
         return set_credentials_from_environment(self);
     /* A pipe would serve only the first connection. */
     struct stat status;
-    FILE *file = stat(options->password_path, &status) == 0 && S_ISREG(status.st_mode)
-                     ? fopen(options->password_path, "re")
-                     : NULL;
-    char *line = NULL;
-    size_t capacity = 0;
-    const ssize_t size = file != NULL ? getline(&line, &capacity, file) : -1;
+    struct bytes password = {0};
     int code = MOSQ_ERR_INVAL;
-    if (size > 0 && strlen(line) == (size_t)size && strcspn(line, "\r\n") > 0) {
-        line[strcspn(line, "\r\n")] = '\0';
-        code = mosquitto_username_pw_set(self->client, options->username, line + bom_size(line, strlen(line)));
-    } else {
-        note_error(self,
-                   "--password-file must be a readable regular file in UTF-8, with the password on its first line");
-    }
-    free(line);
-    if (file != NULL)
-        (void)fclose(file);
+    if (stat(options->password_path, &status) == 0 && S_ISREG(status.st_mode) &&
+        credential_read_password(options->password_path, &password) == NULL)
+        code = mosquitto_username_pw_set(self->client, options->username, cli_text(&password));
+    else
+        note_error(self, "--password-file must be a readable regular text file, with the password on its first line");
+    bytes_free(&password);
     return code;
 }
 

@@ -12,5 +12,7 @@
 /* The same for a file that contains only a token. */
 [[nodiscard]] bool credential_read_token(const struct cli_common *common, const char *option, const char *path,
                                          char out[CREDENTIAL_BYTES_MAX + 1]);
+/* The first line of a file, with its spaces. Returns NULL, or what is wrong. The caller frees `out` in either case. */
+[[nodiscard]] const char *credential_read_password(const char *path, struct bytes *out);
 
 #endif

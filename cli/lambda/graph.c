@@ -8,7 +8,7 @@
 #include "cli/lambda/draw.h"
 #include "cli/lambda/state_loss.h"
 #include "core/base/clock.h"
-#include "protocol/bom.h"
+#include "core/base/text_file.h"
 
 #define SECONDS_MAX 3600
 
@@ -433,7 +433,12 @@ static char *name_of(const char *path)
 static int send_graph(const struct command *self, struct bytes *document, struct http_answer *answer)
 {
     struct bytes path = {0};
-    json_auto_t *next = bom_json_load(cli_text(document), document->size, 0, NULL);
+    const char *why = text_file_decode(document);
+    if (why != NULL) {
+        cli_complain(&self->common, "%s: %s", self->argument, why);
+        return CLI_ERROR;
+    }
+    json_auto_t *next = json_loads(cli_text(document), 0, NULL);
     const bool surveys = !self->yes && json_is_array(json_object_get(next, "vertices"));
     json_auto_t *loss = surveys ? state_loss_of_graph(&self->common, self->name, next) : NULL;
     if (!cli_confirm_loss(&self->common, loss, false, "Apply the graph?"))

@@ -11,6 +11,7 @@
 #include "cli/lambda/lambda.h"
 #include "cli/lambda/upload.h"
 #include "core/base/clock.h"
+#include "core/base/text_file.h"
 #include "protocol/bom.h"
 #include "protocol/lambda/conventions.h"
 #include "protocol/lambda/lambda_name.h"
@@ -96,6 +97,9 @@ static json_t *read_config(const struct argp_state *state, const struct lambda *
     json_error_t error;
     if (arg[0] == '@' && !cli_read_file(&self->common, arg + 1, &text))
         exit(CLI_ERROR);
+    const char *why = text_file_decode(&text);
+    if (why != NULL)
+        argp_error(state, "--config: %s: %s", arg + 1, why);
     json_t *config = arg[0] == '@' ? bom_json_load((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, &error)
                                    : bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
     if (!json_is_object(config))

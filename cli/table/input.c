@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "protocol/bom.h"
 
 #define PIECE_BYTES 16384
 
@@ -71,17 +72,12 @@ static bool starts_with(const struct input *self, const char *magic)
 
 static bool detect_encoding(struct input *self)
 {
-    const char *start = self->piece;
     if (starts_with(self, "PK\3\4") || starts_with(self, "\xd0\xcf\x11\xe0"))
         return fail(self, "this is a workbook or an archive; save the sheet as CSV");
     if (starts_with(self, "\x1f\x8b") || starts_with(self, "\x28\xb5\x2f\xfd"))
         return fail(self, "the file is compressed; decompress it into a pipe, and give - as FILE");
-    if (self->encoding != NULL || self->size < 4)
-        return true;
-    if (starts_with(self, "\xff\xfe") || (start[0] != 0 && start[1] == 0))
-        self->encoding = start[2] == 0 && start[3] == 0 ? "UTF-32LE" : "UTF-16LE";
-    else if (starts_with(self, "\xfe\xff") || (start[0] == 0 && start[1] != 0))
-        self->encoding = "UTF-16BE";
+    if (self->encoding == NULL)
+        self->encoding = bom_encoding(self->piece, self->size);
     return true;
 }
 

@@ -100,9 +100,7 @@ static json_t *parse_object(const char *file, const char *text, size_t size, cha
     json_t *document = bom_json_load(text, size, JSON_REJECT_DUPLICATES, &where);
     if (json_is_object(document))
         return document;
-    if (size > 0 && memchr(text, '\0', size) != NULL)
-        (void)bundle_fail(error, "%s is not UTF-8; it may have been saved as UTF-16", file);
-    else if (document == NULL)
+    if (document == NULL)
         (void)bundle_fail(error, "%s is not valid JSON: line %d, column %d: %s", file, where.line, where.column,
                           where.text);
     else

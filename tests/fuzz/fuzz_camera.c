@@ -124,7 +124,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct option_reader reader = {.table = &(const struct option_row){0}, .section = check_section};
     char error[OPTION_ERROR_BYTES];
-    (void)option_read_ini(&reader, "fuzz.conf", (const char *)data, size, error);
+    if (memchr(data, 0, size) == NULL)
+        (void)option_read_ini(&reader, "fuzz.conf", (const char *)data, size, error);
     check_address(data, size);
     check_file_name(data, size);
     check_frame(data, size, false);

@@ -3,6 +3,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/base/text_file.h"
 #include "node/options.h"
 #include "protocol/size.h"
 
@@ -22,7 +23,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char error[OPTION_ERROR_BYTES] = "", text[SIZE_TEXT_BYTES];
     log_set_level(LOG_LEVEL_NONE);
     node_settings_init(&settings);
-    ASSERT(option_read_ini(&reader, "fuzz.ini", (const char *)data, size, error) || strstr(error, "fuzz.ini") == error);
+    struct bytes file = {0};
+    if (bytes_append(&file, data, size) == SLUICE_OK && text_file_decode(&file) == NULL)
+        ASSERT(option_read_ini(&reader, "fuzz.ini", (const char *)file.data, file.size, error) ||
+               strstr(error, "fuzz.ini") == error);
+    bytes_free(&file);
 
     uint64_t bytes = 0, again = 0;
     if (size_parse((const char *)data, size, &bytes)) {

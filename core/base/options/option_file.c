@@ -10,7 +10,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/options/option__.h"
-#include "protocol/bom.h"
+#include "core/base/text_file.h"
 
 #define FILE_BYTES_MAX (1 << 20)
 #define LINE_BYTES_MAX 8192
@@ -213,11 +213,7 @@ static int on_setting(void *arg, const char *section, const char *name, const ch
 bool option_read_ini(const struct option_reader *reader, const char *path, const char *text, size_t size,
                      char error[OPTION_ERROR_BYTES])
 {
-    if (memchr(text, '\0', size) != NULL) {
-        snprintf(error, OPTION_ERROR_BYTES, "%.200s contains zero bytes; if it is UTF-16, save it as UTF-8", path);
-        return false;
-    }
-    struct ini self = {.reader = reader, .path = path, .at = text + bom_size(text, size), .end = text + size};
+    struct ini self = {.reader = reader, .path = path, .at = text, .end = text + size};
     /* Debian's inih has these settings as variables. A comment mark may be inside quotes, which inih does not know. */
     int max_line = ini_max_line;
     ini_max_line = LINE_BYTES_MAX + 3;
@@ -235,18 +231,14 @@ bool option_read_ini(const struct option_reader *reader, const char *path, const
 
 bool option_read_file(const struct option_reader *self, const char *path, char error[OPTION_ERROR_BYTES])
 {
-    char *text = malloc(FILE_BYTES_MAX + 1);
-    FILE *file = text != NULL ? fopen(path, "re") : NULL;
-    size_t size = file != NULL ? fread(text, 1, FILE_BYTES_MAX + 1, file) : 0;
-    bool good = false;
-    if (file == NULL || ferror(file))
-        snprintf(error, OPTION_ERROR_BYTES, "the configuration file %.200s cannot be read: %s", path, strerror(errno));
-    else if (size > FILE_BYTES_MAX)
-        snprintf(error, OPTION_ERROR_BYTES, "the configuration file %.200s is larger than the limit of 1 MiB", path);
-    else
-        good = option_read_ini(self, path, text, size, error);
+    struct bytes text = {0};
+    FILE *file = fopen(path, "re");
+    const char *why = text_file_read(file, FILE_BYTES_MAX, "it is larger than the limit of 1 MiB", &text);
     if (file != NULL)
         fclose(file);
-    free(text);
+    if (why != NULL)
+        snprintf(error, OPTION_ERROR_BYTES, "the configuration file %.200s cannot be read: %s", path, why);
+    const bool good = why == NULL && option_read_ini(self, path, (const char *)text.data, text.size, error);
+    bytes_free(&text);
     return good;
 }

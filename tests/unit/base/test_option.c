@@ -7,6 +7,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/options/option.h"
+#include "core/base/text_file.h"
 
 static struct settings {
     const char *data, *name;
@@ -32,7 +33,11 @@ static bool read_ini(const char *text)
 {
     log_set_level(LOG_LEVEL_NONE);
     settings = (struct settings){0};
-    return option_read_ini(&reader, "test.ini", text, strlen(text), error);
+    struct bytes file = {0};
+    cr_assert(bytes_printf(&file, "%s", text) == SLUICE_OK && text_file_decode(&file) == NULL);
+    const bool good = option_read_ini(&reader, "test.ini", (const char *)file.data, file.size, error);
+    bytes_free(&file);
+    return good;
 }
 
 Test(option, quotes_and_comments_are_not_part_of_a_value)
@@ -105,8 +110,6 @@ Test(option, errors_name_the_line_and_the_cause)
         cr_assert_not(read_ini(cases[i][0]), "%s", cases[i][0]);
         cr_assert_not_null(strstr(error, cases[i][1]), "%s", error);
     }
-    cr_assert_not(option_read_ini(&reader, "test.ini", "\xff\xfei\0d\0", 6, error));
-    cr_assert_not_null(strstr(error, "UTF-16"));
 }
 
 Test(option, a_long_line_is_read_whole_or_refused)

@@ -76,7 +76,7 @@ def test_add_sends_every_option(stub, tmp_path):
         "bandwidth": "500kB", "heartbeat": "1m", "hold_age": "3d", "hold_bytes": "1000000000", "token": "secret", "ca": "one\ntwo"}}]
 
 
-@pytest.mark.parametrize("content", [b"secret", b"secret\r\n", b"\xef\xbb\xbfsecret\r\n", b"\n secret \t\n\n"])
+@pytest.mark.parametrize("content", [b"secret", b"secret\r\n", b"\xef\xbb\xbfsecret\r\n", b"\n secret \t\n\n", "secret\r\n".encode("utf-16")])
 def test_a_token_file_is_read_as_editors_save_it(stub, tmp_path, content):
     (tmp_path / "token").write_bytes(content)
     add(stub, "--remote-token-file", tmp_path / "token")
@@ -84,7 +84,7 @@ def test_a_token_file_is_read_as_editors_save_it(stub, tmp_path, content):
 
 
 @pytest.mark.parametrize(("content", "cause"), [
-    (None, "No such file"), (b"\r\n", "empty"), ("secret".encode("utf-16"), "UTF-16"), (b"secret\nsecond", "only the token"),
+    (None, "No such file"), (b"\r\n", "empty"), (b"secret\0", "binary"), (b"secret\nsecond", "only the token"),
     (b'{"token":"secret"}', "only the token"), pytest.param(b"secret" * 3000, "16 KiB", id="long"),
 ])
 def test_a_wrong_token_file_is_refused_without_showing_it(stub, tmp_path, content, cause):
