@@ -424,6 +424,9 @@ void job__when_mapped(struct job *self, bool (*mapped)(struct job *self), void (
 void job__later(struct job *self, void (*go)(struct job *self));
 /* Answers now and frees the job. */
 void job__answer(struct job *self, const struct sluice_answer *answer);
+void job__finish(struct job *self, enum sluice_status status, const char *detail);
+void job__succeed(struct job *self);
+/* `status` is not SLUICE_OK. */
 void job__fail(struct job *self, enum sluice_status status, const char *detail);
 void job__fail_reply(struct job *self, const struct reply *reply);
 void job__answer_json(struct job *self, enum sluice_status status, const char *detail, const char *json);

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "client/client__.h"
+#include "core/base/audit.h"
 
 static void say_verdict(struct timer *timer)
 {
@@ -192,7 +193,7 @@ static uint32_t retry_after_ms(enum sluice_status status)
     return status == SLUICE_BUSY ? 100 : status == SLUICE_UNAVAILABLE ? 1000 : 0;
 }
 
-static void fail(struct job *self, enum sluice_status status, const char *detail, bool fixed)
+static void finish(struct job *self, enum sluice_status status, const char *detail, bool fixed)
 {
     const struct sluice_answer answer = {
         .status = status,
@@ -204,9 +205,20 @@ static void fail(struct job *self, enum sluice_status status, const char *detail
     job__answer(self, &answer);
 }
 
+void job__finish(struct job *self, enum sluice_status status, const char *detail)
+{
+    finish(self, status, detail, false);
+}
+
+void job__succeed(struct job *self)
+{
+    job__finish(self, SLUICE_OK, "");
+}
+
 void job__fail(struct job *self, enum sluice_status status, const char *detail)
 {
-    fail(self, status, detail, false);
+    AUDIT(status != SLUICE_OK);
+    job__finish(self, status, detail);
 }
 
 void job__fail_reply(struct job *self, const struct reply *reply)
@@ -215,7 +227,7 @@ void job__fail_reply(struct job *self, const struct reply *reply)
     if (reply->status == SLUICE_STALE_MAP || reply->status == SLUICE_NOT_LEADER)
         job__fail(self, SLUICE_UNAVAILABLE, "the cluster map changed meanwhile; nothing was applied, try again");
     else
-        fail(self, reply->status, reply->detail, (reply->flags & WIRE_FLAG_CLOSED) != 0);
+        finish(self, reply->status, reply->detail, (reply->flags & WIRE_FLAG_CLOSED) != 0);
 }
 
 void job__answer_json(struct job *self, enum sluice_status status, const char *detail, const char *json)

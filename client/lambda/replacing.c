@@ -27,7 +27,7 @@ static void writer_read(struct ask *ask, const struct reply *reply)
     } else {
         (void)snprintf(self->out->lambda, sizeof(self->out->lambda), "%.*s", (int)head.name_size, head.name);
         self->out->evidence_flags = head.flags;
-        job__fail(&self->job, SLUICE_OK, "");
+        job__succeed(&self->job);
     }
 }
 
@@ -66,7 +66,7 @@ static void stepped(struct ask *ask, const struct reply *reply)
 {
     struct lambda_job *self = ask->owner;
     if (reply->status == SLUICE_OK)
-        job__fail(&self->job, SLUICE_OK, "");
+        job__succeed(&self->job);
     else
         job__fail_reply(&self->job, reply);
 }

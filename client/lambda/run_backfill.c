@@ -207,7 +207,7 @@ static void query_replied(struct ask *ask, const struct reply *reply)
         job__fail(&self->job, SLUICE_INTERNAL, "the shard's verdict on a backfill's write is malformed");
     } else {
         memcpy(&self->effect->precedence, reply->body, reply->body_size);
-        job__fail(&self->job, SLUICE_OK, "");
+        job__succeed(&self->job);
     }
 }
 

@@ -352,8 +352,10 @@ void sluice__run_state_pool(struct sluice_client *client, const struct sluice_ca
     admin.admin = true;
     if (root == NULL || (pool != NULL && pool->state == MAP_POOL_LIVE)) {
         struct job *job = job__create(client, sizeof(*job), call, done, arg, NULL);
-        if (job != NULL)
-            job__refuse(job, root == NULL ? SLUICE_UNAVAILABLE : SLUICE_OK, "%s", root == NULL ? "no map yet" : "");
+        if (job != NULL && root == NULL)
+            job__refuse(job, SLUICE_UNAVAILABLE, "no map yet");
+        else if (job != NULL)
+            job__later(job, job__succeed);
         return;
     }
     snprintf(policy, sizeof(policy),

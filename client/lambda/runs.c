@@ -44,7 +44,7 @@ static void commit_deinit(struct job *job)
 
 static void finish(struct commit_job *self, enum sluice_status status)
 {
-    job__fail(&self->job, status, sluice_status_text(status));
+    job__finish(&self->job, status, sluice_status_text(status));
 }
 
 static struct sluice_call call_of(const struct commit_job *self)
@@ -284,7 +284,7 @@ static void own_written(struct commit_job *self, const struct sluice_answer *ans
         if (self->commit->states[i].changed)
             self->commit->states[i].version =
                 next < answer->object_count ? answer->objects[next++].version : RUN_VERSION_UNKNOWN;
-    job__fail(&self->job, answer->status, answer->detail);
+    job__finish(&self->job, answer->status, answer->detail);
 }
 
 static void written(void *arg, const struct sluice_answer *answer)
