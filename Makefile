@@ -37,10 +37,12 @@ CXX := clang++-22
 warnings := $(filter-out -Werror,$(warnings)) # clang warns of other things; gcc's word is what holds the build
 endif
 
+is_clang := $(findstring clang,$(shell $(CC) --version))
+
 # An empty definition agrees with a plain `#define _GNU_SOURCE` in a source file.
 common := -I. -I$(out)/gen -MMD -MP -pthread $(mode) $(CPPFLAGS)
 # Unions are hashed, stored and sent whole, but GCC's `{0}` clears only their first member by default.
-whole_unions = $(if $(findstring clang,$(CC)),,-fzero-init-padding-bits=unions)
+whole_unions := $(if $(is_clang),,-fzero-init-padding-bits=unions)
 cflags = -std=gnu23 -D_GNU_SOURCE= $(whole_unions) $(common) $(warnings) $(CFLAGS)
 # Debian's Abseil includes <ciso646>, which warns since C++20.
 cxxflags = -std=gnu++23 $(whole_unions) $(common) $(warnings) -Wno-cpp $(CXXFLAGS)
@@ -199,7 +201,7 @@ $(unit_programs) $(forking_programs): LDLIBS += -lcriterion
 unit_flags := $(if $(filter release asan tsan,$(MODE)),-O0)
 $(out)/tests/unit/%.c.o: CFLAGS += $(unit_flags)
 # CI needs no debugger, and locating optimized variables for one takes a third of the build's time.
-ifeq ($(CI)$(findstring clang,$(shell $(CC) --version))$(MODE),truerelease)
+ifeq ($(CI)$(is_clang)$(MODE),truerelease)
 $(out)/%.c.o: CFLAGS += -fno-var-tracking
 endif
 # With a sanitizer, optimizing doubles the time to compile. That pays only for the code in which the tests spend theirs.
@@ -208,7 +210,7 @@ $(patsubst %,$(out)/%/%.c.o,cli client core/cluster core/lambda gateway node pyt
 endif
 # Tracking Criterion's macros takes another fifth. Without it they cause warnings, which are left to the sanitizer builds.
 ifeq ($(MODE),release)
-$(out)/tests/unit/%.c.o: CFLAGS += -g1 $(if $(findstring clang,$(shell $(CC) --version)),,-ftrack-macro-expansion=0 -w)
+$(out)/tests/unit/%.c.o: CFLAGS += -g1 $(if $(is_clang),,-ftrack-macro-expansion=0 -w)
 endif
 $(forking_programs): LDFLAGS += $(if $(shell command -v ld.gold),-fuse-ld=gold)
 $(out)/tests/unit/%.so: CXXFLAGS += $(filter -O0,$(unit_flags))
@@ -411,6 +413,7 @@ $(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(filter-out $(unfuzzed),$(libraries
 # CI saves a build by linking the fuzzers with the objects of MODE=asan. Only a fuzzer's own file then guides libFuzzer.
 ifeq ($(MODE),asan)
 $(out)/tests/fuzz/%.o: private CC := clang-22
+$(out)/tests/fuzz/%.o: private whole_unions :=
 $(out)/tests/fuzz/%.o: private CFLAGS += -fsanitize=fuzzer-no-link -Wno-error
 $(out)/fuzz_%: LDLIBS += $(shell clang-22 -print-file-name=libclang_rt.fuzzer-$$(uname -m).a)
 endif

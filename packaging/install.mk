@@ -51,8 +51,7 @@ all: $(if $(filter release lto,$(MODE)),$(shared_library))
 
 # GCC does not see the symbols that top-level assembly defines. Lambdas gain nothing, and are built as users build them.
 ifeq ($(MODE),lto)
-without_lto := $(patsubst %,$(out)/%.o,$(shell grep -lF .incbin $(call sources,$(folders) cli))) $(out)/gen/console/files.c.o \
-               $(call objects,$(addprefix lambdas/,$(lambdas)) python/adapter)
+without_lto := $(out)/cli/lambda/run.c.o $(call objects,$(addprefix lambdas/,$(lambdas)) python/adapter)
 $(without_lto): private common += -fno-lto
 endif
 
