@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/pool_limits.h"
 #include "core/base/text.h"
 
 #define SILENCE_NS (15 * NS_PER_S) /* beyond the timeout of a request */
@@ -34,6 +35,7 @@ void store_call_init_put(struct store_call *self, struct bridge *bridge, const c
                          const char *type, const char *idempotency_key)
 {
     store_call_init(self, bridge, "PUT", "/v1/objects/", key);
+    self->put_key = key;
     self->request.body = value.size > 0 ? value.data : "";
     self->request.body_size = value.size;
     http_add(&bridge->options.common, &self->request, "Content-Type", type);
@@ -55,6 +57,22 @@ CURLcode store_call_attempt(struct store_call *self)
     return http_attempt(common, &self->request, common->timeout_ms, &self->answer);
 }
 
+/* A full disk and a full volatile pool have the same error code, so the kind of the key's pool tells them apart. */
+static bool puts_into_volatile_pool(const struct store_call *self)
+{
+    if (self->put_key == NULL)
+        return false;
+    struct store_call call;
+    store_call_init(&call, self->bridge, "GET", "/v1/pools", "");
+    json_auto_t *list = store_call_attempt(&call) == CURLE_OK && call.answer.status == 200
+                            ? json_loadb((const char *)call.answer.body.data, call.answer.body.size, 0, NULL)
+                            : NULL;
+    store_call_deinit(&call);
+    const json_t *pool = pool_limits_around(json_object_get(list, "pools"), self->put_key + (*self->put_key == '/'));
+    const char *kind = json_string_value(json_object_get(pool, "kind"));
+    return kind != NULL && strcmp(kind, "volatile") == 0;
+}
+
 static enum store_result classify_status(struct store_call *self)
 {
     const long status = self->answer.status;
@@ -70,7 +88,7 @@ static enum store_result classify_status(struct store_call *self)
         self->error[--size] = '\0'; /* it was cut within a character */
     /* Waiting for one prefix's quota, or for a value to fit a volatile pool, would hold up all other topics. */
     const bool local =
-        strcmp(code, "quota_exceeded") == 0 || (status == 507 && strstr(detail, "--volatile-bytes") != NULL);
+        strcmp(code, "quota_exceeded") == 0 || (strcmp(code, "storage_full") == 0 && puts_into_volatile_pool(self));
     const bool proxy_denies = (status == 401 || status == 403) && self->answer.sender != HTTP_FROM_GATEWAY;
     const bool transient = status == 408 || status == 429 || (status >= 500 && !local) || proxy_denies;
     json_decref(problem);

@@ -16,6 +16,7 @@ struct store_call {
     struct http_request request; /* its sink gets this call as the argument */
     struct http_answer answer;
     struct bytes path;
+    const char *put_key; /* NULL for other requests */
     char error[BRIDGE_ERROR_BYTES];
     uint64_t moved_bytes, moved_ns; /* to notice a silent gateway */
     /* For store_call_send alone. */
@@ -27,7 +28,7 @@ struct store_call {
 /* The path is `route` followed by the key. */
 void store_call_init(struct store_call *self, struct bridge *bridge, const char *method, const char *route,
                      const char *key);
-/* A put that is safe to retry. It borrows the value. `idempotency_key` NULL: a random one. */
+/* A put that is safe to retry. It borrows the key and the value. `idempotency_key` NULL: a random one. */
 void store_call_init_put(struct store_call *self, struct bridge *bridge, const char *key, struct slice value,
                          const char *type, const char *idempotency_key);
 void store_call_deinit(struct store_call *self);

@@ -365,6 +365,13 @@ static int exit_code(long status)
     }
 }
 
+bool http_has_code(const struct http_answer *answer, const char *code)
+{
+    json_auto_t *problem = json_loadb((const char *)answer->body.data, answer->body.size, 0, NULL);
+    const char *found = json_string_value(json_object_get(problem, "code"));
+    return found != NULL && strcmp(found, code) == 0;
+}
+
 /* The server says in problem+json what was expected and what to do. */
 static int complain_status(const struct cli_common *common, const struct http_request *request,
                            const struct http_answer *answer)

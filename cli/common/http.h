@@ -97,6 +97,8 @@ int http_since(const struct cli_common *common, const struct http_since *since, 
 int http_do(const struct cli_common *common, struct http_request *request, const char *name, const char *done);
 /* A header's value, borrowed; NULL where there is none. */
 const char *http_header(const struct http_answer *answer, const char *name);
+/* Is the body a problem with this "code"? */
+bool http_has_code(const struct http_answer *answer, const char *code);
 /* The body as JSON; complains and returns NULL where it is none. */
 json_t *http_json(const struct cli_common *common, struct http_answer *answer);
 void http_answer_free(struct http_answer *answer);

@@ -23,6 +23,7 @@ struct remote *copy_remote(struct copy *copy, struct copy_entry *entry)
     remote.common = &copy->common;
     remote.received = entry != NULL ? on_received : NULL;
     remote.arg = entry;
+    remote.unauthenticated = false;
     kept[0] = '\0';
     return &remote;
 }
@@ -47,7 +48,7 @@ bool copy_fail(struct copy *copy, bool in_store, const char *path, enum cli_exit
 
 bool copy_forbidden(int error)
 {
-    return error == EACCES && strstr(kept, "(unauthenticated)") == NULL;
+    return error == EACCES && !remote.unauthenticated;
 }
 
 bool copy_fail_request(struct copy *copy, const char *key, int error)

@@ -19,6 +19,9 @@
 #define EXCEL_1970     25569 /* in days since 1899-12-30 */
 #define EXCEL_2262     132000
 
+static const char ambiguous_month[] = "the order of day and month is ambiguous; give --date-order dmy or mdy";
+static const char ambiguous_year[] =
+    "the order of day, month and year is ambiguous; give --date-order dmy, mdy or ymd, or --time-format";
 static const char not_a_date[] =
     "it is not a time such as 2024-03-01T06:00:00Z, 01.03.2024 06:00 or Mar 1 2024 6:00 AM; "
     "--time-format reads others, as in '%Y%m%d %H.%M'";
@@ -200,9 +203,7 @@ static const char *read_fields(const char *text, enum date_order given, struct d
         return why;
     const enum date_order order = order_of(&fields, given);
     if (order == DATE_UNKNOWN)
-        return fields.digits[2] == 4 ? "the order of day and month is ambiguous; give --date-order dmy or mdy"
-                                     : "the order of day, month and year is ambiguous; give --date-order dmy, mdy or "
-                                       "ymd, or --time-format";
+        return fields.digits[2] == 4 ? ambiguous_month : ambiguous_year;
     const int *numbers = fields.numbers, last = numbers[fields.count - 1];
     const int month = fields.month != 0 ? fields.month : numbers[order != DATE_MDY];
     const int day = order == DATE_YMD ? last : numbers[order == DATE_MDY && fields.month == 0];
@@ -347,4 +348,9 @@ const char *date_read_elapsed(const char *text, const char *unit, uint64_t start
         return "it must be after the start of 1970, and before 2262";
     *out_ns = (uint64_t)ns;
     return NULL;
+}
+
+bool date_lacks_order(const char *why)
+{
+    return why == ambiguous_month || why == ambiguous_year;
 }

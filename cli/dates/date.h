@@ -34,6 +34,8 @@ struct date_numbers {
 };
 
 const char *date_read(const char *text, const struct date_format *format, struct date *out);
+/* Does this result of date_read concern a valid date whose order of fields is unknown? */
+bool date_lacks_order(const char *why);
 /* A number of `unit`, or H:MM:SS, after `start_ns`. */
 const char *date_read_elapsed(const char *text, const char *unit, uint64_t start_ns, uint64_t *out_ns);
 bool date_split(const char *text, struct date_numbers *out);

@@ -8,6 +8,9 @@
 
 #include "core/base/clock.h"
 
+const char date_pattern_goes_back[] =
+    "it lacks a full date, and precedes an earlier row; give --lines and --time-start for each rising part";
+
 #define DIGITS     "0123456789"
 #define DIRECTIVES "YymbBdejHIpMSfzZaAFT*%"
 
@@ -227,7 +230,7 @@ static const char *complete(struct date_pattern *self, struct scan *scan)
         *ns += self->has_day ? 0 : DATE_DAY_NS;
     }
     if (why == NULL && self->has_read && *ns + DATE_HOUR_NS < self->latest_ns)
-        why = "it lacks a full date, and precedes an earlier row; give --lines and --time-start for each rising part";
+        why = date_pattern_goes_back;
     if (why != NULL)
         return why;
     self->latest_ns = self->has_read ? MAX(self->latest_ns, *ns) : *ns;

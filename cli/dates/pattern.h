@@ -15,5 +15,7 @@ struct date_pattern {
 
 const char *date_pattern_init(struct date_pattern *self, const char *text);
 const char *date_pattern_read(struct date_pattern *self, const char *text, struct date *out);
+/* Its result for a valid time whose date is unknown. */
+extern const char date_pattern_goes_back[];
 
 #endif

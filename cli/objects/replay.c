@@ -214,7 +214,7 @@ static int put_large(struct replay *self, const json_t *event, const char *name,
         code = CLI_ERROR;
     }
     answer->sunk = false;
-    if (code != CLI_OK && answer->status == 500 && strstr(cli_text(&answer->body), "\"corrupt\"") != NULL) {
+    if (code != CLI_OK && answer->status == 500 && http_has_code(answer, "corrupt")) {
         skip_lost(self, event);
         code = CLI_OK;
     } else if (code == CLI_OK)

@@ -16,8 +16,9 @@
 /* Zero-initialize it, then set `common`. */
 struct remote {
     const struct cli_common *common;
-    atomic_bool stopping; /* set it to end all retries */
-    atomic_bool down;     /* the last request timed out, so the next ones give up early */
+    atomic_bool stopping;        /* set it to end all retries */
+    atomic_bool down;            /* the last request timed out, so the next ones give up early */
+    atomic_bool unauthenticated; /* a refusal of the token itself has been reported */
     /* Or NULL: told the size of each piece of a value that has been read. */
     void (*received)(void *arg, size_t size);
     /* Or NULL: sends the requests of remote_upload_part with a command's own retries and messages, and sets `down`. */

@@ -66,15 +66,6 @@ static bool on_moved(void *arg, uint64_t sent, uint64_t received)
     return now < call->retry.deadline_ns + GRACE_NS && !call->remote->stopping;
 }
 
-static bool has_code(const struct http_answer *answer, const char *code)
-{
-    json_t *problem = json_loadb((const char *)answer->body.data, answer->body.size, 0, NULL);
-    const char *found = json_string_value(json_object_get(problem, "code"));
-    bool has = found != NULL && strcmp(found, code) == 0;
-    json_decref(problem);
-    return has;
-}
-
 static int errno_of_status(const struct remote__call *call)
 {
     const struct http_answer *answer = &call->answer;
@@ -106,7 +97,7 @@ static int errno_of_status(const struct remote__call *call)
     case 504:
         return ETIMEDOUT;
     case 507:
-        return has_code(answer, "quota_exceeded") ? EDQUOT : ENOSPC;
+        return http_has_code(answer, "quota_exceeded") ? EDQUOT : ENOSPC;
     default:
         return answer->status >= 200 && answer->status < 300 ? 0 : EIO;
     }
@@ -154,8 +145,10 @@ int remote__send(struct remote *self, struct remote__call *call)
     const int error = errno_of(call, code);
     self->down = error == ETIMEDOUT;
     if (error != 0 && error != ENOENT && error != ECANCELED && error != EAGAIN && error != call->expected &&
-        call->failed == 0)
+        call->failed == 0) {
         http_complain(self->common, &call->request, &call->answer, code);
+        self->unauthenticated = http_has_code(&call->answer, "unauthenticated");
+    }
     return error == ETIMEDOUT ? EIO : error;
 }
 

@@ -329,11 +329,9 @@ static bool leave_out(struct conversion *self, const char *why)
     if (self->rows > 0 && is_other_header(table))
         return table_complain(table, table->line, "the header changes here; import each part with --lines");
     const bool decoration = is_decoration(self), option_helps = strstr(why, "give --") != NULL;
-    const bool valid = strstr(why, "give --date-order") != NULL || strstr(why, "abbreviation") != NULL ||
-                       strstr(why, "give --lines") != NULL || strstr(why, "--repeated-hour") != NULL;
-    if (!decoration && !valid && is_cut_in_time_or_key(self))
+    if (!decoration && !self->ambiguous && is_cut_in_time_or_key(self))
         return leave_out_last_line(self);
-    if (!decoration && (valid || !self->skip_invalid))
+    if (!decoration && (self->ambiguous || !self->skip_invalid))
         return table_complain(
             table, table->line, "%s%s", why,
             option_helps ? "" : "; --skip-invalid leaves such rows out, and --lines selects a part of the file");
@@ -384,6 +382,7 @@ static bool convert_row(void *arg)
         self->checksum = last_line_checksum(self->checksum, table);
     if (conversion__is_partial(self) && !is_decoration(self))
         return leave_out_last_line(self);
+    self->ambiguous = false;
     const char *why = table->defect != NULL ? table->defect : conversion__read_key(self);
     if (why == NULL)
         why = conversion__read_time(self, &time_ns);

@@ -52,6 +52,7 @@ struct conversion {
     struct bytes time, key, record, scratch;
     size_t value_start; /* in `record` */
     char problem[512];
+    bool ambiguous; /* the current row is valid, but its time needs an option, so --skip-invalid must not drop it */
 };
 
 /* These return NULL, or a static error message. `name` and `value` are borrowed. */

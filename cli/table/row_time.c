@@ -2,6 +2,23 @@
 #include "cli/bridge/event_time.h"
 #include "cli/table/convert.h"
 
+static const char ambiguous_abbreviation[] =
+    "abbreviations of time zones are ambiguous; give --time-zone, such as Europe/Berlin";
+static const char other_abbreviation[] =
+    "the zone has another abbreviation at that time; give --time-zone by its name, or "
+    "--time-format with %* to ignore the abbreviation";
+static const char occurs_twice[] =
+    "it occurs twice, as daylight saving time ends; give --repeated-hour order, first or second";
+static const char unknown_pass[] =
+    "it occurs twice, and the order of the key's rows does not show which is meant; if they mix several "
+    "series, name their column in --key, or else give --repeated-hour first or second";
+
+static bool is_ambiguous(const char *why)
+{
+    return date_lacks_order(why) || why == date_pattern_goes_back || why == ambiguous_abbreviation ||
+           why == other_abbreviation || why == occurs_twice || why == unknown_pass;
+}
+
 static const char *read_date(struct conversion *self, const char *text, struct date *out)
 {
     *out = (struct date){0};
@@ -38,7 +55,7 @@ static const char *find_instants(struct conversion *self, const struct date *dat
         return NULL;
     if (!self->has_zone)
         return date->zone_name[0] != '\0'
-                   ? "abbreviations of time zones are ambiguous; give --time-zone, such as Europe/Berlin"
+                   ? ambiguous_abbreviation
                    : "it has no time zone; give --time-zone, such as UTC, Europe/Berlin or +01:00";
     const size_t count = self->has_days ? event_time_day_start(date->ns, out) : look_up(self, date->ns, out);
     if (count == 0)
@@ -51,9 +68,7 @@ static const char *find_instants(struct conversion *self, const struct date *dat
                second = event_time_zone_is(out[1], date->zone_name);
     out[0] = out[!first];
     out[1] = out[second];
-    return first || second ? NULL
-                           : "the zone has another abbreviation at that time; give --time-zone by its name, or "
-                             "--time-format with %* to ignore the abbreviation";
+    return first || second ? NULL : other_abbreviation;
 }
 
 const char *conversion_set_start(struct conversion *self, const char *text)
@@ -122,13 +137,12 @@ static const char *apply_zone(struct conversion *self, const struct date *date, 
     if (self->repeated_hour == REPEATED_REFUSE && self->has_days) /* a day starts at its first midnight */
         return NULL;
     if (self->repeated_hour == REPEATED_REFUSE)
-        return "it occurs twice, as daylight saving time ends; give --repeated-hour order, first or second";
+        return occurs_twice;
     const int pass = self->repeated_hour == REPEATED_ORDER
                          ? repeated_hours_next(&self->repeated, cli_text(&self->key), date->ns)
                          : self->repeated_hour == REPEATED_SECOND;
     if (pass < 0)
-        return "it occurs twice, and the order of the key's rows does not show which is meant; if they mix several "
-               "series, name their column in --key, or else give --repeated-hour first or second";
+        return unknown_pass;
     *out = instants[pass];
     self->other_instant_ns = self->repeated_hour == REPEATED_ORDER ? instants[!pass] : 0;
     return NULL;
@@ -150,6 +164,7 @@ const char *conversion__read_time(struct conversion *self, uint64_t *out)
         why = apply_zone(self, &date, out);
     if (why == NULL && (*out == 0 || *out > INT64_MAX))
         why = "it must be after the start of 1970, and before 2262";
+    self->ambiguous = is_ambiguous(why);
     return why == NULL ? NULL : conversion__problem(self, "the time", text, why);
 }
 

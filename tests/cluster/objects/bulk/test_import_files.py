@@ -125,3 +125,7 @@ def test_a_column_may_be_named_like_a_serial_number(name):
 def test_each_key_ends_with_its_newest_row(rows):
     found = records("time,sensor\n" + "".join(f"17092728{row[:2]},{row[2]}\n" for row in rows))
     assert all(earlier[1] < later[1] for earlier, later in itertools.combinations(found, 2) if earlier[0] == later[0])
+
+
+def test_the_text_of_a_cell_does_not_decide_whether_its_row_is_skipped():
+    assert records(CLEAN + "abbreviation 7 7 7 7,a,1,x\n", "--skip-invalid") == EXPECTED
