@@ -31,8 +31,3 @@ bool time_unit_read(const json_t *value, uint32_t *out_ns)
     *out_ns = size == 0 ? 0 : (uint32_t)time_unit_parse(json_string_value(value), size);
     return value == NULL || json_is_null(value) || (json_is_string(value) && (size == 0 || *out_ns != 0));
 }
-
-bool time_unit_write(json_t *pool, uint32_t unit_ns)
-{
-    return unit_ns == 0 || json_object_set_new(pool, "event_time_unit", json_string(time_unit_name(unit_ns))) == 0;
-}

@@ -16,7 +16,5 @@ const char *time_unit_name(uint64_t unit_ns);
 
 /* Reads a pool's "event_time_unit". `value` may be NULL; that, null and "" give 0. */
 bool time_unit_read(const json_t *value, uint32_t *out_ns);
-/* Adds that member to a pool's document, unless `unit_ns` is 0. False if memory runs out. */
-bool time_unit_write(json_t *pool, uint32_t unit_ns);
 
 #endif

@@ -12,35 +12,17 @@
 #include "core/base/clock.h"
 #include "protocol/bom.h"
 #include "protocol/map/labels.h"
+#include "protocol/map/pool_options.h"
 #include "protocol/map/timing.h"
 #include "protocol/time_unit.h"
 
-#define SHARDS_MAX   1024
-#define REPLICAS_MAX 7
-
-enum {
-    OPTION_KIND = 256,
-    OPTION_SHARDS,
-    OPTION_REPLICAS,
-    OPTION_AFFINITY,
-    OPTION_SELECTOR,
-    OPTION_LATENESS,
-    OPTION_SOURCES,
-    OPTION_TTL,
-    OPTION_MAX_BYTES,
-    OPTION_HISTORY_AGE,
-    OPTION_BACKLOG_AGE,
-    OPTION_BACKLOG_BYTES,
-    OPTION_EVENT_TIME_UNIT,
-    OPTION_POLICY,
-    OPTION_FORCE
-};
+enum { OPTION_POLICY = 256, OPTION_FORCE, OPTION_LISTED /* and one for each further row of pool_options */ };
 
 struct pool {
     struct cli_common common;
     const char *prefix;
     json_t *policy;
-    json_t *retention; /* the members that options give */
+    json_t *groups; /* the parts of members such as "retention" that flags give */
     bool force, yes;
     bool partial; /* set, not put */
 };
@@ -262,47 +244,6 @@ static int pool_get(int argc, char **argv)
 
 /* --- put and set ------------------------------------------------------------------------------------------------- */
 
-#define CREATION_OPTIONS 3 /* the first rows, which `set` lacks */
-static const struct argp_option put_options[] = {
-    {"kind", OPTION_KIND, "KIND", 0,
-     "persistent (default), volatile (in memory) or trigger (events that are not stored)", 0},
-    {"shards", OPTION_SHARDS, "N", 0, "Number of independent logs over which keys are spread (default: 8)", 0},
-    {"affinity", OPTION_AFFINITY, "REGEX", 0, "Place keys with the same first capture group in the same shard", 0},
-    {"yes", 'y', NULL, 0, "Confirm that the new limits delete existing data", 0},
-    {"replicas", OPTION_REPLICAS, "N", 0, "Copies of each shard (default: 3)", 0},
-    {"selector", OPTION_SELECTOR, "SELECTOR", 0,
-     "Keep the replicas on the nodes with these labels, such as disk=ssd; '' removes the selector. Changing it "
-     "does not move the chunks of values over 64 MiB",
-     0},
-    {"lateness", OPTION_LATENESS, "DURATION", 0,
-     "How far an event time may lag before the version is marked late, such as 2s; a number alone is seconds", 0},
-    {"sources", OPTION_SOURCES, "NAME,...", 0,
-     "All writers of the pool, such as bridges/barn or a camera's key. An event time is final once they have reported "
-     "it, and the lateness only limits the wait. '' removes them",
-     0},
-    {"ttl", OPTION_TTL, "DURATION", 0, "Delete each object this long after its latest write, such as 90s, 12h or 30d",
-     0},
-    {"max-bytes", OPTION_MAX_BYTES, "SIZE", 0,
-     "Delete the oldest objects while the pool holds more than this, such as 500MB or 20GiB", 0},
-    {"history-age", OPTION_HISTORY_AGE, "DURATION", 0,
-     "Keep a version this long after it is overwritten or deleted (default: the TTL, or forever)", 0},
-    {"backlog-age", OPTION_BACKLOG_AGE, "DURATION", 0,
-     "How long retention waits for the waiting and parked events of lambdas (default: 1h)", 0},
-    {"backlog-bytes", OPTION_BACKLOG_BYTES, "SIZE", 0,
-     "How much history it keeps for them (default: 1GiB for each shard)", 0},
-    {"event-time-unit", OPTION_EVENT_TIME_UNIT, "s|ms|us|ns", 0,
-     "Unit of event times that are whole numbers without one. '' removes it", 0},
-    {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
-    {0},
-};
-
-static const struct help_section sections[] = {
-    {"Storage:", "kind shards replicas affinity selector"},
-    {"Retention:", "ttl max-bytes history-age backlog-age backlog-bytes"},
-    {"Event time:", "lateness sources event-time-unit"},
-    {"Other options:", NULL},
-};
-
 /* As nanoseconds in text. A limit that deletes data needs a unit, because 7 may be meant as days. */
 static json_t *duration_of(const struct argp_state *state, const char *option, const char *text, uint64_t bare_ns)
 {
@@ -313,28 +254,21 @@ static json_t *duration_of(const struct argp_state *state, const char *option, c
     return json_sprintf("%llu", (unsigned long long)ns);
 }
 
-static void add_retention(const struct argp_state *state, struct pool *self)
+static void add_groups(const struct argp_state *state, struct pool *self)
 {
-    json_t *given = json_object_get(self->policy, "retention");
-    if (json_object_size(self->retention) == 0)
-        return;
-    if (given != NULL && (self->partial || !json_is_null(given)) &&
-        json_object_update_missing(self->retention, given) != 0)
-        argp_error(state, "--policy: \"retention\" must be an object");
-    json_object_set(self->policy, "retention", self->retention);
-}
-
-static error_t set_backlog(const struct argp_state *state, const char *name, json_t *value)
-{
-    const struct pool *self = state->input;
-    json_auto_t *patch = json_pack("{s:{s:o}}", "backlog", name, value);
-    if (json_object_update_recursive(self->policy, patch) != 0)
-        argp_error(state, "--backlog-%s: expected a number with a unit", name);
-    return 0;
+    const char *name;
+    json_t *group;
+    json_object_foreach(self->groups, name, group)
+    {
+        json_t *given = json_object_get(self->policy, name);
+        if (given != NULL && (self->partial || !json_is_null(given)) && json_object_update_missing(group, given) != 0)
+            argp_error(state, "--policy: \"%s\" must be an object", name);
+        json_object_set(self->policy, name, group);
+    }
 }
 
 /* The option can be repeated. */
-static error_t add_sources(const struct argp_state *state, const char *text)
+static json_t *sources_of(const struct argp_state *state, const char *text)
 {
     const struct pool *self = state->input;
     const json_t *given = json_object_get(self->policy, "sources");
@@ -349,8 +283,45 @@ static error_t add_sources(const struct argp_state *state, const char *text)
     }
     if (map_sources_read(names, &checked, error) == SLUICE_INVALID)
         argp_error(state, "--sources%s", strchr(error, ':'));
-    json_object_set(self->policy, "sources", checked != NULL ? checked : json_null());
-    return 0;
+    return checked != NULL ? json_incref(checked) : json_null();
+}
+
+/* NULL: the text is not UTF-8. */
+static json_t *value_of(struct argp_state *state, const struct pool_option *option, const char *flag, const char *text)
+{
+    char selector[SELECTOR_BYTES], why[LABEL_ERROR_BYTES];
+    switch (option->kind) {
+    case POOL_NUMBER:
+    case POOL_COUNT:
+        return json_integer((json_int_t)cli_number(state, flag, text, option->kind == POOL_COUNT,
+                                                   option->max != 0 ? option->max : INT64_MAX));
+    case POOL_DURATION:
+        return duration_of(state, flag, text, (option->traits & POOL_SECONDS) != 0 ? NS_PER_S : DURATION_NEEDS_UNIT);
+    case POOL_SELECTOR:
+        if (!selector_parse(text, selector, why))
+            argp_error(state, "%s: %s", flag, why);
+        return json_string(selector);
+    case POOL_SOURCES:
+        return sources_of(state, text);
+    case POOL_TIME_UNIT:
+        if (*text != '\0' && time_unit_parse(text, strlen(text)) == 0)
+            argp_error(state, "%s: " TIME_UNIT_NAMES "; got: %s", flag, text);
+        return json_string(text);
+    default:
+        return json_string(text);
+    }
+}
+
+static void set_option(struct argp_state *state, const struct pool_option *option, const char *text)
+{
+    const struct pool *self = state->input;
+    char flag[64];
+    (void)snprintf(flag, sizeof(flag), "--%s", option->flag);
+    if (option->group != NULL && json_object_get(self->groups, option->group) == NULL)
+        json_object_set_new(self->groups, option->group, cli_must(json_object()));
+    json_t *holder = option->group != NULL ? json_object_get(self->groups, option->group) : self->policy;
+    if (json_object_set_new(holder, option->name, value_of(state, option, flag, text)) != 0)
+        argp_error(state, "%s must be UTF-8", flag);
 }
 
 static error_t parse_put(int key, char *arg, struct argp_state *state)
@@ -358,56 +329,16 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
     struct pool *self = state->input;
     json_error_t error;
     json_t *policy;
-    char selector[SELECTOR_BYTES], why[LABEL_ERROR_BYTES];
+    if (key >= OPTION_LISTED && key < OPTION_LISTED + (int)POOL_OPTIONS_MAX) {
+        set_option(state, &pool_options[key - OPTION_LISTED], arg);
+        return 0;
+    }
     switch (key) {
     case 'y':
         self->yes = true;
         return 0;
-    case OPTION_KIND:
-        json_object_set_new(self->policy, "kind", json_string(arg));
-        return 0;
-    case OPTION_SHARDS:
-        json_object_set_new(self->policy, "shards",
-                            json_integer((json_int_t)cli_number(state, "--shards", arg, 1, SHARDS_MAX)));
-        return 0;
-    case OPTION_REPLICAS:
-        json_object_set_new(self->policy, "replicas",
-                            json_integer((json_int_t)cli_number(state, "--replicas", arg, 1, REPLICAS_MAX)));
-        return 0;
-    case OPTION_AFFINITY:
-        json_object_set_new(self->policy, "affinity", json_string(arg));
-        return 0;
-    case OPTION_SELECTOR:
-        if (!selector_parse(arg, selector, why))
-            argp_error(state, "--selector: %s", why);
-        json_object_set_new(self->policy, "selector", json_string(selector));
-        return 0;
-    case OPTION_LATENESS:
-        json_object_set_new(self->policy, "lateness", duration_of(state, "--lateness", arg, NS_PER_S));
-        return 0;
-    case OPTION_SOURCES:
-        return add_sources(state, arg);
-    case OPTION_EVENT_TIME_UNIT:
-        if (*arg != '\0' && time_unit_parse(arg, strlen(arg)) == 0)
-            argp_error(state, "--event-time-unit: " TIME_UNIT_NAMES "; got: %s", arg);
-        json_object_set_new(self->policy, "event_time_unit", json_string(arg));
-        return 0;
-    case OPTION_TTL:
-        json_object_set_new(self->retention, "ttl", duration_of(state, "--ttl", arg, DURATION_NEEDS_UNIT));
-        return 0;
-    case OPTION_MAX_BYTES:
-        if (json_object_set_new(self->retention, "max_bytes", json_string(arg)) != 0)
-            argp_error(state, "--max-bytes: expected a size such as 500MB or 20GiB");
-        return 0;
-    case OPTION_BACKLOG_AGE:
-        return set_backlog(state, "age", duration_of(state, "--backlog-age", arg, DURATION_NEEDS_UNIT));
-    case OPTION_BACKLOG_BYTES:
-        return set_backlog(state, "bytes", json_string(arg));
-    case OPTION_HISTORY_AGE:
-        json_object_set_new(self->retention, "age", duration_of(state, "--history-age", arg, DURATION_NEEDS_UNIT));
-        return 0;
     case ARGP_KEY_SUCCESS:
-        add_retention(state, self);
+        add_groups(state, self);
         if (self->partial && json_object_size(self->policy) == 0)
             argp_error(state, "name a setting to change, such as --lateness 2s");
         return 0;
@@ -415,7 +346,6 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         policy = bom_json_load(arg, strlen(arg), JSON_REJECT_DUPLICATES, &error);
         if (!json_is_object(policy))
             argp_error(state, "--policy: expected a JSON object: %s", policy == NULL ? error.text : "got another type");
-        json_object_update_missing(json_object_get(self->policy, "backlog"), json_object_get(policy, "backlog"));
         json_object_update_missing(self->policy, policy);
         json_decref(policy);
         return 0;
@@ -535,15 +465,40 @@ static int change_pool(const struct pool *self, const char *path)
     return code;
 }
 
+static void parse_change(struct argp argp, int argc, char **argv, struct pool *self)
+{
+    struct argp_option options[POOL_OPTIONS_MAX + 2] = {
+        {"yes", 'y', NULL, 0, "Confirm that the new limits delete existing data", 0},
+        {"policy", OPTION_POLICY, "JSON", 0, "The policy as in the REST API; other options are added to it", 0},
+    };
+    struct bytes flags[POOL_SECTIONS] = {0};
+    size_t count = 2;
+    for (const struct pool_option *option = pool_options; option->name != NULL; option++) {
+        if (option->flag == NULL || (self->partial && (option->traits & POOL_LAYOUT) != 0))
+            continue;
+        options[count++] = (struct argp_option){
+            option->flag, OPTION_LISTED + (int)(option - pool_options), option->argument, 0, option->help, 0};
+        cli_must_status(bytes_printf(&flags[option->section], "%s ", option->flag));
+    }
+    const struct help_section sections[] = {{"Storage:", cli_text(&flags[POOL_STORAGE])},
+                                            {"Retention:", cli_text(&flags[POOL_RETENTION])},
+                                            {"Event time:", cli_text(&flags[POOL_EVENT_TIME])},
+                                            {"Other options:", NULL}};
+    argp.options = options;
+    help_parse(&argp, sections, argc, argv, self);
+    for (size_t i = 0; i < POOL_SECTIONS; i++)
+        bytes_free(&flags[i]);
+}
+
 static int run_change(const struct argp *argp, int argc, char **argv, bool partial)
 {
-    struct pool self = {.policy = cli_must(json_object()), .retention = cli_must(json_object()), .partial = partial};
+    struct pool self = {.policy = cli_must(json_object()), .groups = cli_must(json_object()), .partial = partial};
     struct bytes path = {0};
-    help_parse(argp, sections, argc, argv, &self);
+    parse_change(*argp, argc, argv, &self);
     pool_path(&path, self.prefix);
     const int code = change_pool(&self, cli_text(&path));
     json_decref(self.policy);
-    json_decref(self.retention);
+    json_decref(self.groups);
     bytes_free(&path);
     return code;
 }
@@ -551,7 +506,6 @@ static int run_change(const struct argp *argp, int argc, char **argv, bool parti
 static int pool_put(int argc, char **argv)
 {
     static const struct argp argp = {
-        .options = put_options,
         .parser = parse_put,
         .children = cli_common_child,
         .args_doc = "PREFIX",
@@ -576,7 +530,6 @@ static int pool_put(int argc, char **argv)
 static int pool_set(int argc, char **argv)
 {
     static const struct argp argp = {
-        .options = put_options + CREATION_OPTIONS,
         .parser = parse_put,
         .children = cli_common_child,
         .args_doc = "PREFIX",

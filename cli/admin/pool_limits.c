@@ -4,6 +4,7 @@
 
 #include "core/base/text.h"
 #include "protocol/map/backlog_defaults.h"
+#include "protocol/map/pool_options.h"
 #include "protocol/size.h"
 
 static const char *text_of(const json_t *pool, const char *name)
@@ -30,10 +31,10 @@ bool pool_limits_govern(const json_t *pools, const char *prefix, const char *key
 
 void pool_limits_reset_omitted(json_t *policy, const json_t *current)
 {
-    static const char *const members[] = {"retention", "backlog", "lateness", "sources", "deltas"};
-    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++)
-        if (json_object_get(policy, members[i]) == NULL && json_object_get(current, members[i]) != NULL)
-            json_object_set_new(policy, members[i], json_null());
+    const struct pool_members members = pool_members(POOL_RESET, 0);
+    for (const char *const *name = members.names; *name != NULL; name++)
+        if (json_object_get(policy, *name) == NULL && json_object_get(current, *name) != NULL)
+            json_object_set_new(policy, *name, json_null());
 }
 
 /* --- Limits --- */

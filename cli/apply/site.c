@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "core/base/clock.h"
+#include "protocol/map/pool_options.h"
 #include "protocol/map/preview.h"
 #include "protocol/size.h"
 
@@ -91,7 +92,10 @@ static bool ends_with(const char *text, const char *end)
 
 bool site_is_duration(const char *name)
 {
-    return source_is_among(name, "age, ttl, lateness, every, heartbeat") || ends_with(name, "_age");
+    for (const struct pool_option *option = pool_options; option->name != NULL; option++)
+        if (option->kind == POOL_DURATION && strcmp(option->name, name) == 0)
+            return true;
+    return source_is_among(name, "every, heartbeat") || ends_with(name, "_age");
 }
 
 int site_convert_units(json_t *object)

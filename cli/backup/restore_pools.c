@@ -6,13 +6,7 @@
 #include "cli/admin/pool_limits.h"
 #include "cli/backup/restore.h"
 #include "cli/common/http.h"
-
-static const char *const created_with[] = {"kind",     "backlog", "shards", "replicas",        "affinity", "selector",
-                                           "lateness", "sources", "deltas", "event_time_unit", NULL};
-static const char *const policy_members[] = {"retention", "backlog",         "lateness", "sources",
-                                             "deltas",    "event_time_unit", NULL};
-static const char *const all_members[] = {"kind",   "shards",          "replicas",  "affinity", "selector", "lateness",
-                                          "deltas", "event_time_unit", "retention", "backlog",  "sources",  NULL};
+#include "protocol/map/pool_options.h"
 
 /* `existing` is the pool whose policy this replaces, or NULL. */
 static int replace_pool(const struct cli_common *common, const json_t *pool, const char *const *members,
@@ -69,10 +63,11 @@ static bool is_live(const json_t *pool)
 /* The root pool is always there, so it gets its selector by a change. Its other policies stay as they are. */
 static int select_root(const struct cli_common *common, const json_t *existing, json_t *selector)
 {
-    static const char *const members[] = {"retention", "backlog", "lateness", "sources", "deltas", "selector", NULL};
+    struct pool_members members = pool_members(POOL_RESET, 0);
+    members.names[members.count++] = "selector";
     json_t *pool = cli_must(json_deep_copy(existing));
     json_object_set(pool, "selector", selector);
-    int code = put_pool(common, pool, members);
+    int code = put_pool(common, pool, members.names);
     json_decref(pool);
     return code;
 }
@@ -92,7 +87,7 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
             cli_complain(chain->common, "the pool \"%s\" was removed after the backup of %s; its objects are left out",
                          prefix, backup_text(begin, "at"));
         } else if (existing == NULL) {
-            code = put_pool(chain->common, wanted, created_with);
+            code = put_pool(chain->common, wanted, pool_members(POOL_SETTING, POOL_DELETES).names);
         } else if (is_trigger(existing)) {
             cli_complain(chain->common, "\"%s\" is a trigger pool here, but stores objects in the backup; remove it",
                          prefix);
@@ -115,13 +110,12 @@ int restore_pools_create(const struct backup_chain *chain, size_t index, const j
 static int create_again(const struct cli_common *common, const json_t *pool, const json_t *shared)
 {
     const size_t count = json_array_size(shared);
-    int code = count > 0 ? put_pool(common, pool, created_with) : CLI_OK;
+    int code = count > 0 ? put_pool(common, pool, pool_members(POOL_SETTING, POOL_DELETES).names) : CLI_OK;
     for (size_t i = 0; code == CLI_OK && i < count; i++)
         code = put_pool(common, json_array_get(shared, i), (const char *const[]){"shared", NULL});
     for (size_t i = 0; code == CLI_OK && i < count; i++)
-        code = put_pool(common, json_array_get(shared, i),
-                        (const char *const[]){"retention", "lateness", "sources", NULL});
-    return code == CLI_OK ? put_pool(common, pool, all_members) : code;
+        code = put_pool(common, json_array_get(shared, i), pool_members(POOL_OWN, 0).names);
+    return code == CLI_OK ? put_pool(common, pool, pool_members(POOL_SETTING, 0).names) : code;
 }
 
 int restore_pools_clear(const struct cli_common *common, const char *prefix)
@@ -172,7 +166,8 @@ static bool from_backups(const json_t *existing, const json_t *begins, const cha
 static bool needs_policy(const json_t *existing, const json_t *wanted, const json_t *begins)
 {
     bool differs = false;
-    for (const char *const *name = policy_members; *name != NULL; name++) {
+    const struct pool_members members = pool_members(POOL_RESET | POOL_STICKY, 0);
+    for (const char *const *name = members.names; *name != NULL; name++) {
         if (!from_backups(existing, begins, *name))
             return false;
         differs = differs || !same_member(existing, wanted, *name);
@@ -222,7 +217,9 @@ int restore_pools_finish(const struct backup_chain *chain, const json_t *begins,
             json_object_del(wanted, "retention");
             *deferred = true;
         }
-        code = replace_pool(chain->common, wanted, existing == NULL ? created_with : policy_members, existing);
+        const struct pool_members members =
+            existing == NULL ? pool_members(POOL_SETTING, POOL_DELETES) : pool_members(POOL_RESET | POOL_STICKY, 0);
+        code = replace_pool(chain->common, wanted, members.names, existing);
     }
     json_decref(here);
     return code == CLI_OK ? restore_shared_timings(chain, begins) : code;
@@ -248,6 +245,7 @@ int restore_pools_compare(const struct backup_chain *chain, const json_t *begins
     json_auto_t *here = NULL;
     const json_t *pool;
     size_t i;
+    const struct pool_members all = pool_members(POOL_SETTING, 0);
     const int code = restore_pools_get(chain->common, &here);
     json_array_foreach(backup_pools(restore_last(begins)), i, pool)
     {
@@ -255,7 +253,7 @@ int restore_pools_compare(const struct backup_chain *chain, const json_t *begins
                      *wanted = wanted_pool(chain, begins, pool);
         struct bytes names = {0};
         const bool deferred = site->lacks_retention && json_object_size(json_object_get(existing, "retention")) == 0;
-        for (const char *const *name = all_members; existing != NULL && *name != NULL; name++)
+        for (const char *const *name = all.names; existing != NULL && *name != NULL; name++)
             if (!same_member(existing, wanted, *name) && (strcmp(*name, "retention") != 0 || !deferred) &&
                 (strcmp(*name, "replicas") != 0 || !follows_replicas(site, existing, wanted, begins)))
                 cli_must_status(bytes_printf(&names, "%s%s", names.size > 0 ? ", " : "", *name));

@@ -17,11 +17,11 @@
 #include "core/base/text.h"
 #include "protocol/close_prefix.h"
 #include "protocol/duration.h"
+#include "protocol/map/pool_options.h"
 #include "protocol/map/pool_patch.h"
 #include "protocol/map/shared_pools.h"
 #include "protocol/map/timing.h"
 #include "protocol/retained.h"
-#include "protocol/time_unit.h"
 
 struct pool_job {
     struct job job;
@@ -83,14 +83,15 @@ static void add_selector(const struct map *map, const struct map_pool *pool, jso
 static json_t *pool_json(const struct map *map, const struct map_pool *pool)
 {
     const struct map_limits limits = map_pool_limits(pool);
-    json_t *document = json_pack("{s:s, s:s, s:s, s:I, s:I, s:s?, s:o, s:o, s:o*}", "prefix", pool->prefix, "kind",
-                                 map_pool_kind_name(pool->kind), "state", map_pool_state_name(pool->state), "shards",
-                                 (json_int_t)pool->shard_count, "replicas", (json_int_t)pool->replicas, "affinity",
-                                 pool->affinity, "retention", map_limits_json(&limits), "lateness",
-                                 number_text(pool->lateness_ns), "deltas", map_deltas_json(pool));
-    (void)map_backlog_write(&pool->backlog, document);
-    (void)map_sources_write(pool->sources, document);
-    (void)time_unit_write(document, pool->event_time_unit_ns);
+    json_t *document =
+        json_pack("{s:s, s:s, s:s, s:I, s:I, s:s?}", "prefix", pool->prefix, "kind", map_pool_kind_name(pool->kind),
+                  "state", map_pool_state_name(pool->state), "shards", (json_int_t)pool->shard_count, "replicas",
+                  (json_int_t)pool->replicas, "affinity", pool->affinity);
+    if (!pool_options_write(pool, POOL_RESET | POOL_STICKY, document) ||
+        json_object_set_new(document, "retention", map_limits_json(&limits)) != 0) {
+        json_decref(document);
+        return NULL;
+    }
     if (pool->selector[0] != '\0')
         add_selector(map, pool, document);
     return document;
@@ -353,9 +354,6 @@ static void put_go(struct job *job)
         job__refuse(job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
 
-/* The members that the map resets in an existing pool unless a put has them. */
-static const char *const kept_members[] = {"retention", "backlog", "lateness", "sources", "deltas"};
-
 /* A put keeps what it omits, and resets what is null. */
 static void put_begin(struct job *job)
 {
@@ -369,13 +367,14 @@ static void put_begin(struct job *job)
                            : pool != NULL ? pool_json(job->client->map, pool)
                                           : map_shared_json(shared_of(self));
     bool good = current != NULL;
-    for (size_t i = 0; good && i < sizeof(kept_members) / sizeof(kept_members[0]); i++) {
-        const json_t *given = json_object_get(self->policy, kept_members[i]);
-        json_t *former = json_object_get(current, kept_members[i]);
+    const struct pool_members kept = pool_members(POOL_RESET, 0);
+    for (size_t i = 0; good && i < kept.count; i++) {
+        const json_t *given = json_object_get(self->policy, kept.names[i]);
+        json_t *former = json_object_get(current, kept.names[i]);
         if (json_is_null(given))
-            json_object_del(self->policy, kept_members[i]);
+            json_object_del(self->policy, kept.names[i]);
         else if (given == NULL && former != NULL)
-            good = json_object_set(self->policy, kept_members[i], former) == 0;
+            good = json_object_set(self->policy, kept.names[i], former) == 0;
     }
     if (good)
         put_go(job);
@@ -554,15 +553,17 @@ static bool take_prefix(struct pool_job *self, const char *prefix)
 
 void pool__normalize(json_t *policy)
 {
-    duration_member_to_stored(json_object_get(policy, "retention"), "age");
-    duration_member_to_stored(json_object_get(policy, "retention"), "ttl");
-    duration_member_to_stored(json_object_get(policy, "backlog"), "age");
-    duration_member_to_stored(policy, "lateness");
-    /* A change of the map takes the lateness only in nanoseconds. */
-    const char *lateness = json_string_value(json_object_get(policy, "lateness"));
-    uint64_t ns = 0;
-    if (lateness != NULL && duration_parse_stored(lateness, DURATION_NEEDS_UNIT, &ns))
-        json_object_set_new(policy, "lateness", number_text(ns));
+    for (const struct pool_option *option = pool_options; option->name != NULL; option++) {
+        if (option->kind != POOL_DURATION)
+            continue;
+        duration_member_to_stored(option->group != NULL ? json_object_get(policy, option->group) : policy,
+                                  option->name);
+        /* Outside a group, a change of the map takes only nanoseconds. */
+        const char *text = option->group == NULL ? json_string_value(json_object_get(policy, option->name)) : NULL;
+        uint64_t ns = 0;
+        if (text != NULL && duration_parse_stored(text, DURATION_NEEDS_UNIT, &ns))
+            json_object_set_new(policy, option->name, number_text(ns));
+    }
 }
 
 static void start_with_policy(struct pool_job *self, const char *prefix, const char *policy_json,

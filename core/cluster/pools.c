@@ -12,6 +12,7 @@
 #include "core/cluster/shared_pools__.h"
 #include "protocol/lambda/run.h"
 #include "protocol/large.h"
+#include "protocol/map/pool_options.h"
 #include "protocol/map/pool_patch.h"
 #include "protocol/map/timing.h"
 #include "protocol/time_unit.h"
@@ -36,19 +37,17 @@ enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, si
 
 struct policy {
     enum map_pool_kind kind;
-    uint64_t shards, replicas, lateness_ns;
-    struct map_limits retention;
-    const json_t *sources; /* as given, and valid; NULL: none */
+    uint64_t shards, replicas;
+    struct map_pool numbers;      /* only the options that are numbers */
+    bool given[POOL_OPTIONS_MAX]; /* of those outside a group */
+    const json_t *sources;        /* as given, and valid; NULL: none */
     const char *affinity;
     uint64_t delta_chain;
     uint32_t delta_codecs; /* as in struct map_pool */
     const char *delta_lambda;
     char selector[SELECTOR_BYTES];
-    struct map_backlog backlog;
-    uint32_t event_time_unit_ns;
-    bool has_event_time_unit;
     bool has_kind, has_shards, has_affinity, has_replicas, has_selector;
-    bool shared, has_shared, has_lateness, has_deltas;
+    bool shared, has_shared, has_deltas;
 };
 
 static bool policy_number(struct edit *edit, const json_t *object, const char *name, uint64_t low, uint64_t high,
@@ -151,18 +150,40 @@ static bool policy_selector(struct edit *edit, const json_t *object, struct poli
     return false;
 }
 
-static bool policy_event_time_unit(struct edit *edit, const json_t *object, struct policy *out)
+static bool policy_option(struct edit *edit, const json_t *object, const struct pool_option *option, struct policy *out)
 {
-    const json_t *value = json_object_get(object, "event_time_unit");
-    out->has_event_time_unit = value != NULL && !json_is_null(value);
-    if (value != NULL && edit->next->level < MAP_LEVEL_IDENTITY)
-        change__refuse(edit, SLUICE_INVALID, "\"event_time_unit\" needs cluster level %u; finish upgrading the nodes",
-                       MAP_LEVEL_IDENTITY);
-    else if (!time_unit_read(value, &out->event_time_unit_ns))
-        change__refuse(edit, SLUICE_INVALID, "\"event_time_unit\" must be " TIME_UNIT_NAMES ", or empty for none");
-    else
-        return true;
-    return false;
+    const json_t *value = json_object_get(object, option->name);
+    uint64_t number = 0;
+    uint32_t unit_ns = 0;
+    out->given[option - pool_options] = value != NULL && !json_is_null(value);
+    if (option->kind != POOL_TIME_UNIT) {
+        if (!policy_number(edit, object, option->name, 0, option->max != 0 ? option->max : UINT64_MAX, &number, NULL))
+            return false;
+    } else if (time_unit_read(value, &unit_ns)) {
+        number = unit_ns;
+    } else {
+        change__refuse(edit, SLUICE_INVALID, "\"%s\" must be " TIME_UNIT_NAMES ", or empty for none", option->name);
+        return false;
+    }
+    pool_option_set(option, &out->numbers, number);
+    return true;
+}
+
+static bool policy_numbers(struct edit *edit, const json_t *object, struct policy *out)
+{
+    struct map_pool *numbers = &out->numbers;
+    struct map_limits retention;
+    for (const struct pool_option *option = pool_options; option->name != NULL; option++)
+        if (option->group == NULL && pool_option_is_number(option) && !policy_option(edit, object, option, out))
+            return false;
+    if (!change__retention(edit, object, &retention))
+        return false;
+    numbers->retention_count = retention.count;
+    numbers->retention_age_ns = retention.age_ns;
+    numbers->retention_bytes = retention.bytes;
+    numbers->ttl_ns = retention.ttl_ns;
+    numbers->max_bytes = retention.max_bytes;
+    return change__backlog(edit, object, &numbers->backlog);
 }
 
 static bool policy_shared(struct edit *edit, const json_t *object, struct policy *out)
@@ -209,13 +230,32 @@ static bool selector_suffices(struct edit *edit, const char *selector, uint64_t 
     return false;
 }
 
+/* Nodes of an earlier release refuse a later option, so every replica does until the level has risen. */
+static bool is_known(struct edit *edit, const char *name)
+{
+    const struct pool_option *option = pool_option_find(name);
+    /* GET returns these too, and its response can be put again. */
+    if (strcmp(name, "prefix") == 0 || strcmp(name, "state") == 0 ||
+        (edit->next->level >= MAP_LEVEL_LABELS &&
+         (strcmp(name, "misplaced_replicas") == 0 || strcmp(name, "missing_replicas") == 0)))
+        return true;
+    if (option != NULL && edit->next->level >= option->level)
+        return true;
+    if (option != NULL) {
+        change__refuse(edit, SLUICE_INVALID, "\"%s\" needs cluster level %u; finish upgrading the nodes", name,
+                       option->level);
+        return false;
+    }
+    const struct pool_members known = pool_members(POOL_SETTING, 0);
+    char names[sizeof(edit->change->words)] = "";
+    for (size_t i = 0, size = 0; i < known.count && size < sizeof(names); i++)
+        size += (size_t)snprintf(names + size, sizeof(names) - size, "%s%s", i > 0 ? ", " : "", known.names[i]);
+    change__refuse(edit, SLUICE_INVALID, "a pool has no \"%s\"; known are %s", name, names);
+    return false;
+}
+
 static bool policy_read(struct edit *edit, const json_t *object, struct policy *out)
 {
-    static const char *const known[] = {
-        "kind",   "shards", "replicas", "affinity", "retention",          "lateness",        "event_time_unit",
-        "prefix", "state",  "deltas",   "selector", "misplaced_replicas", "missing_replicas"};
-    /* Older releases refuse the last three, so this one does too while they may be in the cluster. */
-    const size_t known_count = sizeof(known) / sizeof(known[0]) - (edit->next->level < MAP_LEVEL_LABELS ? 3 : 0);
     const char *name;
     json_t *value;
     *out = (struct policy){.kind = MAP_POOL_PERSISTENT, .shards = CLUSTER_ROOT_SHARDS, .replicas = CLUSTER_REPLICAS};
@@ -225,42 +265,31 @@ static bool policy_read(struct edit *edit, const json_t *object, struct policy *
     }
     json_object_foreach((json_t *)(uintptr_t)object, name, value)
     {
-        size_t i = 0;
-        if (strcmp(name, SHARED_MEMBER) == 0 && edit->next->level >= SHARED_POOLS_LEVEL)
-            continue;
-        if (strcmp(name, "backlog") == 0 && edit->next->level >= MAP_LEVEL_BACKLOG)
-            continue;
-        if (strcmp(name, "sources") == 0 && edit->next->level >= TIMING_LEVEL)
-            continue;
-        while (i < known_count && strcmp(known[i], name) != 0)
-            i++;
-        if (i == known_count) {
-            change__refuse(edit, SLUICE_INVALID,
-                           "a pool has no \"%s\"; known are kind, shards, replicas, affinity, retention, lateness, "
-                           "deltas%s",
-                           name,
-                           edit->next->level < MAP_LEVEL_LABELS    ? ""
-                           : edit->next->level < MAP_LEVEL_BACKLOG ? ", selector, event_time_unit"
-                           : edit->next->level < TIMING_LEVEL      ? ", selector, event_time_unit, backlog"
-                                                                   : ", selector, event_time_unit, backlog, sources");
+        if (!is_known(edit, name))
             return false;
-        }
     }
     const json_t *shards = json_object_get(object, "shards");
     bool counted = !json_is_array(shards); /* GET answers with the list of shards; PUT of that answer is no change */
     return policy_kind(edit, object, out) && policy_affinity(edit, object, out) && policy_deltas(edit, object, out) &&
-           policy_selector(edit, object, out) && policy_event_time_unit(edit, object, out) &&
+           policy_selector(edit, object, out) &&
            (!counted ||
             policy_number(edit, object, "shards", 1, CLUSTER_POOL_SHARDS_MAX, &out->shards, &out->has_shards)) &&
            policy_number(edit, object, "replicas", 1, MAP_REPLICAS_MAX, &out->replicas, &out->has_replicas) &&
-           policy_number(edit, object, "lateness", 0, UINT64_MAX, &out->lateness_ns, &out->has_lateness) &&
-           policy_sources(edit, object, out) && policy_shared(edit, object, out) &&
-           change__retention(edit, object, &out->retention) && change__backlog(edit, object, &out->backlog);
+           policy_numbers(edit, object, out) && policy_sources(edit, object, out) && policy_shared(edit, object, out);
 }
 
-static bool has_backlog(const struct policy *policy)
+/* A member with any of these traits in which a number is not 0, or NULL. */
+static const char *member_in_use(const struct map_pool *numbers, unsigned traits)
 {
-    return policy->backlog.age_ns != 0 || policy->backlog.bytes != 0;
+    for (const struct pool_option *option = pool_options; option->name != NULL; option++)
+        if (pool_option_is_number(option) && (option->traits & traits) != 0 && pool_option_get(option, numbers) != 0)
+            return pool_option_member(option);
+    return NULL;
+}
+
+static bool restricts_deltas(const struct policy *policy)
+{
+    return policy->delta_codecs != 0 || policy->delta_chain != 0 || policy->delta_lambda != NULL;
 }
 
 static bool bounds_sources(struct edit *edit, const struct policy *policy, uint64_t lateness_ns)
@@ -275,28 +304,19 @@ static bool bounds_sources(struct edit *edit, const struct policy *policy, uint6
 /* Nothing is kept there, so nothing can be said of how. */
 static bool policy_fits(struct edit *edit, const struct policy *policy, enum map_pool_kind kind)
 {
-    const struct map_limits *retention = &policy->retention;
-    if (kind == MAP_POOL_TRIGGER && has_backlog(policy)) {
-        change__refuse(edit, SLUICE_INVALID, "a trigger pool stores nothing: leave out \"backlog\"");
-        return false;
-    }
-    if (kind != MAP_POOL_TRIGGER ||
-        (retention->count == 0 && retention->age_ns == 0 && retention->bytes == 0 && retention->ttl_ns == 0 &&
-         retention->max_bytes == 0 && policy->lateness_ns == 0 && policy->delta_codecs == 0 &&
-         policy->delta_chain == 0 && policy->delta_lambda == NULL))
+    const char *member = restricts_deltas(policy) ? "deltas" : member_in_use(&policy->numbers, POOL_RESET);
+    if (kind != MAP_POOL_TRIGGER || member == NULL)
         return true;
-    change__refuse(edit, SLUICE_INVALID,
-                   "a trigger pool stores nothing: leave out \"retention\", \"lateness\" and \"deltas\"");
+    change__refuse(edit, SLUICE_INVALID, "a trigger pool stores nothing: leave out \"%s\"", member);
     return false;
 }
 
-static void set_retention(struct map_pool *pool, const struct map_limits *retention)
+static void set_numbers(struct map_pool *pool, const struct policy *policy)
 {
-    pool->retention_count = retention->count;
-    pool->retention_age_ns = retention->age_ns;
-    pool->retention_bytes = retention->bytes;
-    pool->ttl_ns = retention->ttl_ns;
-    pool->max_bytes = retention->max_bytes;
+    for (const struct pool_option *option = pool_options; option->name != NULL; option++)
+        if (pool_option_is_number(option) &&
+            ((option->traits & POOL_STICKY) == 0 || policy->given[option - pool_options]))
+            pool_option_set(option, pool, pool_option_get(option, &policy->numbers));
 }
 
 static enum sluice_status set_lambda(struct map_pool *pool, const char *name)
@@ -320,25 +340,22 @@ static enum sluice_status pool_reply(struct edit *edit, const struct map_pool *p
 /* The store depends on how its own pools are kept, so a policy may only repeat that, or leave it out. */
 static bool keeps_internal_policy(const struct map_pool *pool, const struct policy *policy)
 {
-    const struct map_limits *retention = &policy->retention;
-    return !has_backlog(policy) && policy->event_time_unit_ns == 0 &&
-           (retention->count == 0 || retention->count == pool->retention_count) &&
-           (retention->age_ns == 0 || retention->age_ns == pool->retention_age_ns) &&
-           (retention->bytes == 0 || retention->bytes == pool->retention_bytes) && retention->ttl_ns == 0 &&
-           retention->max_bytes == 0 && policy->lateness_ns == 0 && policy->delta_codecs == 0 &&
-           policy->delta_chain == 0 && policy->delta_lambda == NULL;
+    struct map_pool other = policy->numbers;
+    if (other.retention_count == pool->retention_count)
+        other.retention_count = 0;
+    if (other.retention_age_ns == pool->retention_age_ns)
+        other.retention_age_ns = 0;
+    if (other.retention_bytes == pool->retention_bytes)
+        other.retention_bytes = 0;
+    return member_in_use(&other, POOL_SETTING) == NULL && !restricts_deltas(policy);
 }
 
 static enum sluice_status set_policy(struct edit *edit, struct map_pool *pool, const struct policy *policy)
 {
     change__history_pool_policy(edit, pool);
-    pool->backlog = policy->backlog;
-    pool->lateness_ns = policy->lateness_ns;
+    set_numbers(pool, policy);
     pool->delta_codecs = policy->delta_codecs;
-    if (policy->has_event_time_unit) /* if it were dropped by accident, later writes would be misread */
-        pool->event_time_unit_ns = policy->event_time_unit_ns;
     pool->delta_chain = (uint32_t)policy->delta_chain;
-    set_retention(pool, &policy->retention);
     return set_sources(&pool->sources, policy) == SLUICE_OK ? set_lambda(pool, policy->delta_lambda) : SLUICE_MEMORY;
 }
 
@@ -371,10 +388,13 @@ static const char *other_than_host(const struct map_pool *host, const struct pol
         return "replicas";
     if (policy->has_selector && strcmp(policy->selector, host->selector) != 0)
         return "selector";
-    if (has_backlog(policy) && memcmp(&policy->backlog, &host->backlog, sizeof(host->backlog)) != 0)
+    const struct map_backlog *backlog = &policy->numbers.backlog;
+    if ((backlog->age_ns != 0 || backlog->bytes != 0) && memcmp(backlog, &host->backlog, sizeof(*backlog)) != 0)
         return "backlog";
-    if (policy->has_event_time_unit && policy->event_time_unit_ns != host->event_time_unit_ns)
-        return "event_time_unit";
+    for (const struct pool_option *option = pool_options; option->name != NULL; option++)
+        if (policy->given[option - pool_options] && (option->traits & POOL_OWN) == 0 &&
+            pool_option_get(option, &policy->numbers) != pool_option_get(option, host))
+            return option->name;
     if (policy->has_deltas && (policy->delta_codecs != host->delta_codecs || policy->delta_chain != host->delta_chain ||
                                strcmp(policy->delta_lambda != NULL ? policy->delta_lambda : "", lambda) != 0))
         return "deltas";
@@ -396,12 +416,13 @@ static enum sluice_status share(struct edit *edit, const char *prefix, const str
     const struct map_timing around = map_key_timing(host, prefix, strlen(prefix));
     const struct map_shared_pool *former = map_shared_entry(host, prefix);
     const char *differs = other_than_host(host, policy);
-    struct map_shared_pool wanted = {.limits = policy->retention,
-                                     .lateness_ns =
-                                         policy->lateness_ns != 0 ? policy->lateness_ns : around.lateness_ns};
-    if (differs == NULL && policy->has_lateness && policy->lateness_ns != around.lateness_ns &&
+    struct map_shared_pool wanted = {.limits = map_pool_limits(&policy->numbers),
+                                     .lateness_ns = policy->numbers.lateness_ns != 0 ? policy->numbers.lateness_ns
+                                                                                     : around.lateness_ns};
+    if (differs == NULL && policy->given[pool_option_find("lateness") - pool_options] &&
+        policy->numbers.lateness_ns != around.lateness_ns &&
         (edit->next->level < TIMING_LEVEL ||
-         (policy->lateness_ns == 0 && (former == NULL || former->lateness_ns == 0))))
+         (policy->numbers.lateness_ns == 0 && (former == NULL || former->lateness_ns == 0))))
         differs = "lateness";
     if (!bounds_sources(edit, policy, wanted.lateness_ns))
         return SLUICE_OK;
@@ -425,7 +446,7 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
                        field);
         return SLUICE_OK;
     }
-    if (!bounds_sources(edit, policy, policy->lateness_ns))
+    if (!bounds_sources(edit, policy, policy->numbers.lateness_ns))
         return SLUICE_OK;
     const bool resizes =
         policy->has_replicas && policy->replicas != pool->replicas && (patch || !repeats_creation(edit, pool, policy));
@@ -456,7 +477,8 @@ static enum sluice_status pool_again(struct edit *edit, struct map_pool *pool, c
 static bool is_internal_pool(const struct map *map, const char *prefix, const struct policy *policy)
 {
     if (strcmp(prefix, RESERVATION_POOL) == 0)
-        return map->level >= RESERVATION_LEVEL && policy->kind == MAP_POOL_VOLATILE && policy->retention.count == 1;
+        return map->level >= RESERVATION_LEVEL && policy->kind == MAP_POOL_VOLATILE &&
+               policy->numbers.retention_count == 1;
     if (bench_is_pool(prefix))
         return map->level >= BENCH_LEVEL && policy->kind != MAP_POOL_TRIGGER;
     if (map->level < RUN_LEVEL || policy->kind != MAP_POOL_PERSISTENT)
@@ -501,7 +523,8 @@ enum sluice_status change__pool_begin(struct edit *edit)
                        map->shard_count);
         return SLUICE_OK;
     }
-    if (!bounds_sources(edit, &policy, policy.lateness_ns) || !change__quota_admits_pool(edit, prefix, policy.shards) ||
+    if (!bounds_sources(edit, &policy, policy.numbers.lateness_ns) ||
+        !change__quota_admits_pool(edit, prefix, policy.shards) ||
         !selector_suffices(edit, policy.selector, policy.replicas))
         return SLUICE_OK;
     struct map_pool *pools = reallocarray(map->pools, map->pool_count + 1, sizeof(*pools));
@@ -523,14 +546,11 @@ enum sluice_status change__pool_begin(struct edit *edit)
         .state = MAP_POOL_CREATING,
         .replicas = (uint32_t)policy.replicas,
         .affinity = policy.affinity == NULL ? NULL : strdup(policy.affinity),
-        .lateness_ns = policy.lateness_ns,
-        .backlog = policy.backlog,
-        .event_time_unit_ns = policy.event_time_unit_ns,
         .delta_codecs = policy.delta_codecs,
         .delta_chain = (uint32_t)policy.delta_chain,
     };
     memcpy(pool->selector, policy.selector, sizeof(pool->selector));
-    set_retention(pool, &policy.retention);
+    set_numbers(pool, &policy);
     if (pool->prefix == NULL || set_lambda(pool, policy.delta_lambda) != SLUICE_OK ||
         set_sources(&pool->sources, &policy) != SLUICE_OK)
         return SLUICE_MEMORY;
@@ -556,22 +576,11 @@ static struct map_shared_pool *shared_named(const struct edit *edit)
     return prefix == NULL ? NULL : map_shared_find(edit->next, prefix);
 }
 
-static json_t *decimal(uint64_t number)
-{
-    return json_sprintf("%llu", (unsigned long long)number);
-}
-
 /* The members that pool_again resets unless they are given. */
 static json_t *replaceable_policy(const struct map_pool *pool)
 {
-    bool has_deltas = pool->delta_codecs != 0 || pool->delta_chain != 0 || pool->delta_lambda != NULL;
-    json_auto_t *policy =
-        json_pack("{s:{s:o, s:o, s:o, s:o, s:o}, s:o, s:o}", "retention", "count", decimal(pool->retention_count),
-                  "age", decimal(pool->retention_age_ns), "bytes", decimal(pool->retention_bytes), "ttl",
-                  decimal(pool->ttl_ns), "max_bytes", decimal(pool->max_bytes), "lateness", decimal(pool->lateness_ns),
-                  "deltas", has_deltas ? map_deltas_json(pool) : json_object());
-    return map_backlog_write(&pool->backlog, policy) && map_sources_write(pool->sources, policy) ? json_incref(policy)
-                                                                                                 : NULL;
+    json_auto_t *policy = json_object();
+    return pool_options_write(pool, POOL_RESET, policy) ? json_incref(policy) : NULL;
 }
 
 static json_t *shared_policy(const struct map_shared_pool *shared)
@@ -585,20 +594,21 @@ static json_t *shared_policy(const struct map_shared_pool *shared)
 /* Spells each null as the default that policy_read takes. A null with an unknown name stays, and is refused there. */
 static bool reset_nulls(json_t *policy)
 {
-    static const struct {
-        const char *parent, *name;
-    } optional[] = {{"retention", "count"},     {"retention", "age"}, {"retention", "bytes"}, {"retention", "ttl"},
-                    {"retention", "max_bytes"}, {"deltas", "codecs"}, {"deltas", "lambda"},   {NULL, "deltas"}};
-    static const char *const texts[] = {"selector", "event_time_unit"};
-    for (size_t i = 0; i < sizeof(optional) / sizeof(optional[0]); i++) {
-        json_t *object = optional[i].parent != NULL ? json_object_get(policy, optional[i].parent) : policy;
-        if (json_is_null(json_object_get(object, optional[i].name)))
-            json_object_del(object, optional[i].name);
-    }
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
-        if (json_is_null(json_object_get(policy, texts[i])) &&
-            json_object_set_new(policy, texts[i], json_string("")) != 0)
+    static const char *const of_deltas[] = {"codecs", "lambda"};
+    for (size_t i = 0; i < sizeof(of_deltas) / sizeof(of_deltas[0]); i++)
+        if (json_is_null(json_object_get(json_object_get(policy, "deltas"), of_deltas[i])))
+            json_object_del(json_object_get(policy, "deltas"), of_deltas[i]);
+    for (const struct pool_option *option = pool_options; option->name != NULL; option++) {
+        json_t *holder = option->group != NULL ? json_object_get(policy, option->group) : policy;
+        const bool is_text = option->kind == POOL_SELECTOR || option->kind == POOL_TIME_UNIT;
+        if (!json_is_null(json_object_get(holder, option->name)))
+            continue;
+        if (option->group != NULL || option->kind == POOL_DELTAS)
+            json_object_del(holder, option->name);
+        else if ((is_text || (option->traits & POOL_STICKY) != 0) &&
+                 json_object_set_new(holder, option->name, json_string(is_text ? "" : "0")) != 0)
             return false;
+    }
     return !json_is_null(json_object_get(policy, "replicas")) ||
            json_object_set_new(policy, "replicas", json_integer(CLUSTER_REPLICAS)) == 0;
 }

@@ -8,9 +8,8 @@
 #include "protocol/lambda/signature.h"
 #include "protocol/lambda/stages.h"
 #include "protocol/map/map__.h"
+#include "protocol/map/pool_options.h"
 #include "protocol/map/takeover.h"
-#include "protocol/map/timing.h"
-#include "protocol/time_unit.h"
 #include "protocol/wire.h"
 
 static json_t *number_text(uint64_t number)
@@ -90,27 +89,6 @@ json_t *map_deltas_json(const struct map_pool *pool)
     return deltas;
 }
 
-/* Unused limits of later levels are left out, so that every release writes the same document. */
-static json_t *format_retention(const struct map_pool *pool)
-{
-    json_t *object = json_pack("{s:o, s:o, s:o}", "count", number_text(pool->retention_count), "age",
-                               number_text(pool->retention_age_ns), "bytes", number_text(pool->retention_bytes));
-    if ((pool->ttl_ns == 0 || json_object_set_new(object, "ttl", number_text(pool->ttl_ns)) == 0) &&
-        (pool->max_bytes == 0 || json_object_set_new(object, "max_bytes", number_text(pool->max_bytes)) == 0))
-        return object;
-    json_decref(object);
-    return NULL;
-}
-
-bool map_backlog_write(const struct map_backlog *self, json_t *pool)
-{
-    if (self->age_ns == 0 && self->bytes == 0)
-        return true;
-    json_t *limits = json_object();
-    return set(pool, "backlog", limits) && (self->age_ns == 0 || set(limits, "age", number_text(self->age_ns))) &&
-           (self->bytes == 0 || set(limits, "bytes", number_text(self->bytes)));
-}
-
 static json_t *format_pools(const struct map *self)
 {
     json_t *array = json_array();
@@ -122,15 +100,10 @@ static json_t *format_pools(const struct map *self)
         for (size_t k = 0; good && k < pool->shard_count; k++)
             good = add(shards, json_integer(pool->shards[k]));
         if (good)
-            good = add(array, json_pack("{s:s, s:s, s:s, s:i, s:s?, s:O, s:o, s:o, s:o*, s:s*}", "prefix", pool->prefix,
-                                        "kind", map_pool_kind_name(pool->kind), "state",
-                                        map_pool_state_name(pool->state), "replicas", (int)pool->replicas, "affinity",
-                                        pool->affinity, "shards", shards, "retention", format_retention(pool),
-                                        "lateness", number_text(pool->lateness_ns), "deltas", map_deltas_json(pool),
-                                        "selector", pool->selector[0] == '\0' ? NULL : pool->selector));
-        good = good && time_unit_write(json_array_get(array, i), pool->event_time_unit_ns);
-        good = good && map_backlog_write(&pool->backlog, json_array_get(array, i));
-        good = good && map_sources_write(pool->sources, json_array_get(array, i));
+            good = add(array, json_pack("{s:s, s:s, s:s, s:i, s:s?, s:O}", "prefix", pool->prefix, "kind",
+                                        map_pool_kind_name(pool->kind), "state", map_pool_state_name(pool->state),
+                                        "replicas", (int)pool->replicas, "affinity", pool->affinity, "shards", shards));
+        good = good && pool_options_write(pool, POOL_SETTING, json_array_get(array, i));
         good = good && map__write_shared_pools(pool, json_array_get(array, i));
         if (good && pool->former_replicas != 0)
             good = set(json_array_get(array, i), "former_replicas", json_integer(pool->former_replicas));

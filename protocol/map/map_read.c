@@ -7,6 +7,7 @@
 #include "protocol/hex.h"
 #include "protocol/map/generation.h"
 #include "protocol/map/map__.h"
+#include "protocol/map/pool_options.h"
 #include "protocol/time_unit.h"
 #include "protocol/wire.h"
 
@@ -279,11 +280,28 @@ static enum sluice_status read_deltas(const struct map__reading *reading, const 
     return status;
 }
 
+static enum sluice_status read_option(const struct map__reading *reading, const json_t *item,
+                                      const struct pool_option *option, struct map_pool *pool)
+{
+    const json_t *holder = option->group != NULL ? json_object_get(item, option->group) : item;
+    enum sluice_status status = SLUICE_OK;
+    uint64_t value = 0;
+    uint32_t unit_ns = 0;
+    if (option->kind != POOL_TIME_UNIT)
+        status =
+            optional_number(reading, holder, option->group != NULL ? option->group : "a pool", option->name, &value);
+    else if (time_unit_read(json_object_get(holder, option->name), &unit_ns))
+        value = unit_ns;
+    else
+        status = map__refuse(reading, "cluster map: a pool's %s must be " TIME_UNIT_NAMES, option->name);
+    pool_option_set(option, pool, value);
+    return status;
+}
+
 static enum sluice_status read_policy(const struct map__reading *reading, const json_t *item, struct map_pool *pool)
 {
     uint64_t replicas = 0;
     const json_t *affinity = json_object_get(item, "affinity");
-    const json_t *retention = json_object_get(item, "retention");
     if (!read_kind(json_string_value(json_object_get(item, "kind")), &pool->kind) ||
         !read_state(json_string_value(json_object_get(item, "state")), &pool->state))
         return map__refuse(reading, "cluster map: pool \"%.64s\" has a kind or a state that is not known here",
@@ -293,28 +311,13 @@ static enum sluice_status read_policy(const struct map__reading *reading, const 
     pool->former_replicas = (uint8_t)json_integer_value(json_object_get(item, "former_replicas"));
     if (status == SLUICE_OK && affinity != NULL && !json_is_null(affinity))
         status = map__text_of(reading, item, "a pool", "affinity", WIRE_KEY_BYTES_MAX, &pool->affinity);
-    if (status == SLUICE_OK)
-        status = optional_number(reading, retention, "retention", "count", &pool->retention_count);
-    if (status == SLUICE_OK)
-        status = optional_number(reading, retention, "retention", "age", &pool->retention_age_ns);
-    if (status == SLUICE_OK)
-        status = optional_number(reading, retention, "retention", "bytes", &pool->retention_bytes);
-    if (status == SLUICE_OK)
-        status = optional_number(reading, retention, "retention", "ttl", &pool->ttl_ns);
-    if (status == SLUICE_OK)
-        status = optional_number(reading, retention, "retention", "max_bytes", &pool->max_bytes);
-    if (status == SLUICE_OK)
-        status = optional_number(reading, json_object_get(item, "backlog"), "backlog", "age", &pool->backlog.age_ns);
-    if (status == SLUICE_OK)
-        status = optional_number(reading, json_object_get(item, "backlog"), "backlog", "bytes", &pool->backlog.bytes);
-    if (status == SLUICE_OK)
-        status = optional_number(reading, item, "a pool", "lateness", &pool->lateness_ns);
+    for (const struct pool_option *option = pool_options; status == SLUICE_OK && option->name != NULL; option++)
+        if (pool_option_is_number(option))
+            status = read_option(reading, item, option, pool);
     if (status == SLUICE_OK)
         status = map__read_sources(reading, item, &pool->sources);
     if (status == SLUICE_OK)
         status = read_deltas(reading, json_object_get(item, "deltas"), pool);
-    if (status == SLUICE_OK && !time_unit_read(json_object_get(item, "event_time_unit"), &pool->event_time_unit_ns))
-        status = map__refuse(reading, "cluster map: a pool's event_time_unit must be " TIME_UNIT_NAMES);
     char error[LABEL_ERROR_BYTES];
     const json_t *selector = json_object_get(item, "selector");
     if (status == SLUICE_OK && selector != NULL && !selector_read(selector, pool->selector, error))
