@@ -151,3 +151,10 @@ def test_up_starts_nothing_if_the_last_health_port_is_taken(tmp_path):
 def test_the_help_of_health_names_the_metrics():
     for command in NODE, UP:
         assert "/metrics" in re.search(r"--health=(.*?)\n +-", run(command, "--help").stdout, re.S)[1]
+
+
+def test_configuration_and_token_files_may_be_in_utf_16(tmp_path):
+    (tmp_path / "tokens.json").write_text('{"tokens": [{"token": "0123456789abcdef0123456789abcdef", "role": "read"}]}', "utf-16")
+    (tmp_path / "gateway.conf").write_text(f"nodes = shm:unused\r\ntokens = {tmp_path}/tokens.json\r\n", "utf-16")
+    done = subprocess.run([BUILD / "sluice-gateway", "--check-config", "--config", tmp_path / "gateway.conf"], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
