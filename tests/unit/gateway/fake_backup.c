@@ -1,5 +1,9 @@
-/* The calls of api/sluice_backup.h for a cluster that records no histories. The fake sluice_pool_put answers with the
+/* The calls of api/sluice_backup.h for a store that retains everything. The fake sluice_pool_put answers with the
  * document that it is given. */
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+
 #include "api/sluice_backup.h"
 #include "client/admin/mirror.h"
 #include "client/admin/retained.h"
@@ -9,23 +13,36 @@
 #include "core/base/panic.h"
 #include "protocol/map/map.h"
 
+struct sluice__pin {
+    struct sluice_client *client;
+};
+
+/* What the map says about the last restore. */
+static pthread_mutex_t restore_lock = PTHREAD_MUTEX_INITIALIZER;
+static char first[64], current[64], last[64];
+
 void sluice_backup_state(struct sluice_client *client, const struct sluice_backup_state *request, sluice_done done,
                          void *arg)
 {
-    sluice_pool_put(client, &request->call, "",
-                    "{\"kind\":0,\"recorded\":false,\"history\":\"0\",\"changed\":\"0\","
-                    "\"restore\":{\"first\":\"\",\"current\":\"\",\"last\":\"\",\"until_ns\":\"0\"}}",
-                    done, arg);
+    char state[512];
+    pthread_mutex_lock(&restore_lock);
+    (void)snprintf(state, sizeof(state),
+                   "{\"kind\":0,\"history\":\"0\",\"changed\":\"0\","
+                   "\"restore\":{\"first\":\"%s\",\"current\":\"%s\",\"last\":\"%s\",\"until_ns\":\"0\"}}",
+                   first, current, last);
+    pthread_mutex_unlock(&restore_lock);
+    sluice_pool_put(client, &request->call, "", state, done, arg);
 }
 
 void sluice_restore_record(struct sluice_client *client, const struct sluice_restore_record *request, sluice_done done,
                            void *arg)
 {
-    (void)client;
-    (void)request;
-    (void)done;
-    (void)arg;
-    ASSERT(!"a cluster below level 4 refuses this change");
+    pthread_mutex_lock(&restore_lock);
+    (void)snprintf(first, sizeof(first), "%s", request->first);
+    (void)snprintf(current, sizeof(current), "%s", request->current);
+    (void)snprintf(last, sizeof(last), "%s", request->last);
+    pthread_mutex_unlock(&restore_lock);
+    sluice_pool_put(client, &request->call, "", "{\"kind\":0}", done, arg);
 }
 
 void sluice_backup_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg)
@@ -103,32 +120,33 @@ uint64_t sluice__pool_created_ns(const struct sluice_client *client, uint32_t po
 
 struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns, bool history)
 {
-    (void)client, (void)time_ns, (void)history;
-    return NULL;
+    (void)time_ns, (void)history;
+    struct sluice__pin *self = malloc(sizeof(*self));
+    if (self != NULL)
+        self->client = client;
+    return self;
 }
 
 void sluice__pin_destroy(struct sluice__pin *self)
 {
-    ASSERT(self == NULL);
+    free(self);
 }
 
 void sluice__pin_place(struct sluice__pin *self, const struct sluice_call *call, sluice_done done, void *arg)
 {
-    (void)self, (void)call, (void)done, (void)arg;
-    ASSERT(!"there is no pin to place");
+    sluice_pool_put(self->client, call, "", "{\"kind\":0}", done, arg);
 }
 
 void sluice__pin_advance(struct sluice__pin *self, uint32_t pool)
 {
-    (void)pool;
-    ASSERT(self == NULL);
+    (void)self, (void)pool;
 }
 
 void sluice__waiting_ask(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, json_t *request,
                          sluice_done done, void *arg)
 {
     (void)client, (void)call, (void)shard, (void)request, (void)done, (void)arg;
-    ASSERT(!"this store's level has no waiting events");
+    ASSERT(!"this store has no lambdas");
 }
 
 void sluice__waiting_resume(struct sluice_client *client, const struct sluice_call *call, const char *page, size_t size,

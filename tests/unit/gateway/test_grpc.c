@@ -548,6 +548,7 @@ Test(grpc, a_backup_is_taken_back_in_parts_of_any_size, .init = start, .fini = e
     struct bytes whole = {0};
     fill();
     cr_assert_eq(backup(&request, &whole), OK);
+    fake_reset(); /* a restore needs an empty store */
     cr_assert_gt(whole.size, 2500 * 3000);
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         struct grpc_result result;
@@ -566,6 +567,7 @@ Test(grpc, a_damaged_or_broken_backup_is_taken_up_to_there_and_refused, .init = 
     fill();
     request.no_history = 1;
     cr_assert_eq(backup(&request, &whole), OK);
+    fake_reset();
     uint64_t before = fake_restored();
     cr_assert_eq(restore(&whole, whole.size - 1, 1 << 20, &result), INVALID_ARGUMENT);
     cr_assert_not_null(strstr(result.detail, "is truncated"), "%s", result.detail);

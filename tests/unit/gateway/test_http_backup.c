@@ -96,6 +96,7 @@ Test(http_backup, a_history_has_all_versions_and_its_blocks_are_taken_back_once_
     http_call(&server, "GET", "/v1/backup", NULL, NULL, 0, &answer);
     cr_assert_eq(read_blocks(&answer, 0, NULL, &block), 2500);
     answer_free(&answer);
+    fake_reset(); /* a restore needs an empty store */
     uint64_t before = fake_restored();
     http_call(&server, "POST", "/v1/restore?cut=0", NULL, (const char *)block.data, block.size, &answer);
     cr_assert_eq(answer.status, 200);
