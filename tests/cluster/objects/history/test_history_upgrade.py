@@ -12,8 +12,8 @@ from waiting import wait_for
 pytestmark = pytest.mark.deep
 
 
-def test_a_new_backup_and_a_new_copy_have_what_level_4_left_out(released_4, tmp_path):
-    with hasty().use(released_4) as source, Site().use(released_4) as target, Mirror("farm", source, target, "to") as mirror:
+def test_a_new_backup_and_a_new_copy_have_what_level_4_left_out(released_4, released_7, tmp_path):
+    with hasty().use(released_4) as source, Site().use(released_7) as target, Mirror("farm", source, target, "to") as mirror:
         fill(source)
         done = source.cli("backup", "--history", "--json", tmp_path)
         assert json.loads(done.stdout)["cut_ns"] != "0" and "notes" not in done.stdout
