@@ -15,7 +15,8 @@ static struct {
 static uint32_t first_level(void)
 {
     const uint64_t share = sim.seed % 13;
-    return share < 2 ? 1 : share < 8 ? MAP_LEVEL - 1U : MAP_LEVEL;
+    /* A volatile run's first map names the processes, so only a lower level makes them register their addresses. */
+    return share < 2 ? 1 : share < 8 || sim.memory_only ? MAP_LEVEL - 1U : MAP_LEVEL;
 }
 
 void sim_upgrade_found(struct map *map)
