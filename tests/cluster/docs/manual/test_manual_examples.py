@@ -22,12 +22,12 @@ PAGE_SECONDS = 120
 
 
 @contextlib.contextmanager
-def store(directory):
+def store(directory, *options):
     """Runs `sluice up` and yields its HTTP address. Ctrl-C must stop it cleanly."""
     http, grpc = (f"127.0.0.1:{port}" for port in free_ports(2))
     log = directory / "up.log"
     with log.open("w") as output:
-        process = start_cli("up", "--http", http, "--grpc", grpc, cwd=directory, stdout=output, stderr=output)
+        process = start_cli("up", "--http", http, "--grpc", grpc, *options, cwd=directory, stdout=output, stderr=output)
     try:
         Cluster.wait_for(lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, 60, "sluice up starts")
         assert process.poll() is None, log.read_text()
@@ -57,8 +57,7 @@ def run_shell(script, directory, address):
     return status, output.read_text(errors="replace")
 
 
-@pytest.mark.parametrize("page", QUICK + [pytest.param(page, marks=pytest.mark.deep) for page in DEEP])
-def test_examples_run(page, tmp_path):
+def run_examples(page, tmp_path, *options):
     examples = [f"echo '== {page}:{line}'\n{body}" for line, language, body in blocks(read(page)) if language == "sh"]
     assert examples, f"{page} has no sh block"
     if any("sluice mount" in example for example in examples) and (reason := why_not_mountable()):
@@ -66,10 +65,20 @@ def test_examples_run(page, tmp_path):
     (tmp_path / "build").symlink_to(BUILD.resolve())
     for folder in ("api", "lambdas", "scripts"):
         (tmp_path / folder).symlink_to(ROOT / folder)
-    with store(tmp_path) as address:
+    with store(tmp_path, *options) as address:
         status, output = run_shell("".join(examples), tmp_path, address)
     assert status == 0, output[-3000:]
     assert output.count(f"== {page}:") == len(examples), output[-3000:]
+
+
+@pytest.mark.parametrize("page", QUICK + [pytest.param(page, marks=pytest.mark.deep) for page in DEEP])
+def test_examples_run(page, tmp_path):
+    run_examples(page, tmp_path)
+
+
+@pytest.mark.deep
+def test_the_readme_works_on_three_nodes(tmp_path):
+    run_examples("README.md", tmp_path, "--nodes", "3")
 
 
 def test_the_monitoring_page_lists_exactly_the_gateway_metrics(tmp_path):
