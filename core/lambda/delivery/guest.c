@@ -110,20 +110,25 @@ void lambda__guest_abandon(struct lambda__guest *self, const char *error)
     self->answered = note != NULL;
 }
 
+/* Beside a free slot it waits for its key's sandbox, and must stay to be given another, unless the node is slow. */
+static bool is_in_vain(const struct lambda__event *event)
+{
+    const struct lambda *lambda = event->lambda;
+    return event->state == LAMBDA__READY && (lambda->calling >= lambda__slots(lambda) || !lambda->isolated ||
+                                             balance_has_stalled(lambda__balance(event)));
+}
+
 void lambda__guests_return(struct delivery *self)
 {
     for (struct lambda__guest *guest = self->guests, *next; guest != NULL; guest = next) {
-        const struct lambda *lambda = guest->event->lambda;
         next = guest->next;
         if (guest->event->state == LAMBDA__RUNNING) {
             if (self->closing)
                 atomic_store(&guest->feed.stopped, true);
             continue;
         }
-        /* Beside a free slot it waits for its key's sandbox, and must stay to be given another. */
-        const bool crowded =
-            guest->event->state == LAMBDA__READY && (lambda->calling >= lambda__slots(lambda) || !lambda->isolated);
-        const uint64_t until_ns = crowded ? guest->until_ns : guest->late_ns;
+        const uint64_t until_ns =
+            self->now_ns < guest->until_ns || is_in_vain(guest->event) ? guest->until_ns : guest->late_ns;
         if (self->now_ns < until_ns && !self->closing) {
             lambda__due(self, until_ns);
             continue;

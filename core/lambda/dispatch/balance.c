@@ -291,9 +291,11 @@ static struct wire_run_terms terms_of_move(const struct balance *self, const str
                                    .best_us = key->best_us,
                                    .floor_us = key->floor_us,
                                    .flags = RUN_TERMS_MOVE};
-    /* With a free slot, the other keys' run times only serve to confirm that the last run was no outlier. */
+    /* With a free slot, the other keys' run times only serve to confirm that the key's last run was no outlier, or its
+     * event's wait for its own sandbox. */
+    const uint64_t own_us = higher(key->last_us, event->waited_ns / NS_PER_US);
     if (is_free(&terms.alternative) || terms.alternative.run_us == 0)
-        terms.alternative.run_us = (uint32_t)higher(key->run_us, lower(key->last_us, terms.alternative.run_us));
+        terms.alternative.run_us = (uint32_t)higher(key->run_us, lower(own_us, terms.alternative.run_us));
     return terms;
 }
 
@@ -418,4 +420,9 @@ uint64_t balance_patience_ns(const struct balance *self, bool skips)
 {
     const uint64_t run_ns = self->run_us * NS_PER_US;
     return lower(higher((skips ? 2 : 3) * run_ns, 300 * NS_PER_MS), MOVE_US_MAX * NS_PER_US);
+}
+
+bool balance_has_stalled(const struct balance *self)
+{
+    return self->load.run_us / 2 > self->run_us;
 }

@@ -102,6 +102,8 @@ void balance_guest_leave(struct balance *self, uint32_t caller);
 struct wire_run_load balance_report(const struct balance *self, uint32_t caller);
 /* How long a guest waits before it returns to its leader. `skips`: the leader may have a newer event in its place. */
 uint64_t balance_patience_ns(const struct balance *self, bool skips);
+/* Has no run ended here for much longer than one takes? */
+bool balance_has_stalled(const struct balance *self);
 /* For its own events and for guests. `took_us` is 0 if the run has failed. */
 void balance_ran(struct balance *self, uint32_t took_us, uint64_t now);
 

@@ -202,7 +202,7 @@ static void step(struct camera *camera)
     } else if (camera->state == HELD || camera->node == camera->leader) {
         if (site.ms % 20 == 0)
             review(camera);
-    } else if (due && node->busy == node->slots) {
+    } else if (due && (node->busy == node->slots || balance_has_stalled(view(camera->node)))) {
         leave(camera, 0);
         route(camera);
     }
@@ -319,6 +319,27 @@ Test(balance, keys_leave_a_node_that_turns_slow_and_return_when_it_recovers)
         cr_expect_geq(site.seen.results, 47 * 12);
     }
     cr_expect_leq(400 * late, results, "%u of %u results took over a second", late, results);
+}
+
+/* With these seeds, an event waits for its key's sandbox beside a free one when the node turns slow. */
+static unsigned late_after_slowdown(const char *seed)
+{
+    cr_assert(setenv("SLUICE_SEED", seed, 1) == 0);
+    build(6, 2, 100000, 190);
+    film(5);
+    site.nodes[2].slowdown = 5;
+    film(5);
+    return site.seen.late;
+}
+
+Test(balance, an_event_that_waits_for_its_sandbox_leaves_a_slow_leader)
+{
+    cr_expect_eq(late_after_slowdown("15098"), 0);
+}
+
+Test(balance, a_guest_that_waits_for_its_sandbox_leaves_a_slow_node)
+{
+    cr_expect_eq(late_after_slowdown("465"), 0);
 }
 
 Test(balance, cameras_that_the_nodes_keep_up_with_settle)
