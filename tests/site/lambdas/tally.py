@@ -6,6 +6,7 @@ from sluice_lambda import on_prefix
 @on_prefix("farm/readings/k")
 def tally(event, context):
     if event.version % 5 == 0:
+        context.allow_partial_reads()  # a crash empties the volatile pools
         assert event.key in [each.key for each in context.list("farm/")]
     count = int(context.state.get(event.key, b"0")) + 1
     context.state.put(event.key, str(count))
