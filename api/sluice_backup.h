@@ -23,7 +23,7 @@ struct sluice_backup_state {
     uint64_t since_ns;      /* not 0: the time of a backup that an incremental backup is to continue */
     uint64_t since_history; /* the history of that backup; 0 if it names none */
     bool lambdas;           /* include the definitions of lambdas, graphs and signing keys; needs call.admin */
-    bool await_founding;    /* in a new cluster, wait until it has a history */
+    bool await_founding;    /* has no effect: a new cluster always has a history */
 };
 /* Reads the newest cluster map. The JSON answer has
  *   "recorded": whether the cluster records histories,

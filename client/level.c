@@ -54,9 +54,3 @@ bool change__await_nodes(struct job *job, void (*go)(struct job *job))
     timer__set(&job->client->timers, &job->verdict, job->deadline_ns - job__left_ns(job) / 4);
     return true;
 }
-
-void level__refuse(struct job *job, void (*go)(struct job *job), enum sluice_status status, const char *why)
-{
-    if (!change__await_nodes(job, go))
-        job__refuse(job, status, "%s", why);
-}

@@ -8,16 +8,11 @@
 #define LEVEL_PENDING_ERROR                                                                                            \
     "a node has not reported its cluster level yet; try again, and start any initial member that is missing"
 
-struct job;
-
 /* NULL, or why the cluster is behind the upgrade barrier (protocol/map/barrier.h). Borrowed until the next map. */
 const char *sluice__barrier(const struct sluice_client *client);
 
 /* Whether the level can still rise without an upgrade. That is so if every node that holds it down has either never
  * started, or may have restarted since the client's map recorded its level. */
 bool sluice__level_pending(const struct sluice_client *client);
-/* Refuses a job that needs a higher level. While the level is pending, it instead calls `go` once the map has the
- * nodes' reports, or fails with UNAVAILABLE before the deadline. */
-void level__refuse(struct job *job, void (*go)(struct job *job), enum sluice_status status, const char *why);
 
 #endif

@@ -112,8 +112,7 @@ void ready__look(struct node *self)
     spread__look(self);
     if (barrier__holds(self))
         barrier__report(self, now);
-    else
-        orphans_collect(self->host);
+    orphans_collect(self->host);
     host_set_unreached(self->host, last_choices(self, now));
     const char *why =
         barrier__holds(self) ? UNREADY_BEHIND_BARRIER : participant_unready(self->participant, node_ready(self));

@@ -1,11 +1,10 @@
-/* The two labels with which a bulk write stores history below a key's current value. Frozen, from BACKDATED_LEVEL on.
+/* The two labels with which a bulk write stores history below a key's current value. Frozen.
  * They are labels so that backups and mirrors carry them unchanged. See docs/design/imports.md. */
 #ifndef PROTOCOL_BACKDATED_H
 #define PROTOCOL_BACKDATED_H
 
 #include "protocol/stored_labels.h"
 
-#define BACKDATED_LEVEL 6U
 /* The version is a reading, but not the key's current value. The label's value is empty, or its coverage. */
 #define BACKDATED_LABEL "sluice/backdated"
 /* The version is the key's current value, but not a new reading. The label's value is the version's event time. */

@@ -5,7 +5,6 @@
 
 #include "protocol/wire.h"
 
-#define BULK_LEVEL 5U
 /* A flag of puts, whose if_version is then a bulk_condition. For deletes, this bit is WIRE_EXPIRED. */
 #define WIRE_BULK WIRE_EXPIRED
 /* Versions of one key with one event time. It bounds the work of applying a put. */
@@ -30,7 +29,7 @@ struct bulk_condition {
     uint64_t follows; /* not 0: the client's command that is so many sequence numbers earlier must have succeeded */
     uint32_t ties;    /* the key may have at most so many versions with this event time; below BULK_TIES_MAX */
     bool backfill;    /* the pool's lateness does not apply */
-    /* From BACKDATED_LEVEL on: a put with BACKDATED_LABEL needs a current value, and any other must not be older than
+    /* A put with BACKDATED_LABEL needs a current value, and any other must not be older than
      * that. The remaining fields need this one. */
     bool guarded;
     bool restates; /* instead of all that: version `follows` is the current value, and backdated versions follow it */
@@ -80,7 +79,6 @@ _Static_assert(BULK_TIES_MAX == 1U << 10, "frozen layout");
 /* With this bit in if_version, a put belongs to a pipeline and not to a bulk write. It is an ordinary put whose only
  * condition is `follows`, which is in the low 32 bits. */
 #define BULK_PIPELINED (UINT64_C(1) << 63)
-#define PIPELINE_LEVEL 6U
 
 /* Can the put name a predecessor? */
 static inline bool wire_is_chained(const struct wire_operation *operation)

@@ -1,4 +1,4 @@
-/* The labels that correct a key's readings. Frozen, from BACKDATED_LEVEL on. See docs/design/imports.md. */
+/* The labels that correct a key's readings. Frozen. See docs/design/imports.md. */
 #ifndef PROTOCOL_CORRECTIONS_H
 #define PROTOCOL_CORRECTIONS_H
 

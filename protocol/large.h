@@ -1,4 +1,4 @@
-/* How large objects are stored; client/large has the rules. Frozen formats, from cluster level LARGE_LEVEL on.
+/* How large objects are stored; client/large has the rules. Frozen formats.
  *
  * The version at the user's key has an empty value. Its descriptor stands between the content type and the trace
  * context, so whoever has a version's metadata has its real size. The record of an upload is at POOL/u/ID, and its
@@ -15,7 +15,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define LARGE_LEVEL         4u
 #define LARGE_POOL_PREFIX   "_sluice/large-"
 #define LARGE_POOL_SHARDS   4u
 #define LARGE_POOL_AFFINITY LARGE_POOL_PREFIX "[0-9a-f]+/[cu]/([0-9a-f]{20}).*"

@@ -12,8 +12,7 @@ struct range_filter {
 _Static_assert(sizeof(struct range_filter) == 24, "frozen layout");
 
 /* The prefix is a whole key, and the range has the versions of that key's history. */
-#define RANGE_FILTER_EXACT       1u
-#define RANGE_FILTER_EXACT_LEVEL 6u
+#define RANGE_FILTER_EXACT 1u
 /* The reader is no backup, even if it asks for the values of all keys. */
 #define RANGE_FILTER_READINGS 2u
 

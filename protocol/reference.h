@@ -5,7 +5,6 @@
 
 #include <stdint.h>
 
-#define REFERENCE_LEVEL     5U
 #define REFERENCE_MAGIC     0x31524c53U /* "SLR1" */
 #define REFERENCE_BYTES_MIN (16U << 10) /* a shorter value is cheaper to send than to compare and look up */
 

@@ -16,10 +16,8 @@ struct release_formats {
 #define RELEASE_FORMATS_MAX 7
 
 struct release {
-    /* What the nodes may do with each other: raised by the cluster map once every node that belongs to the cluster
-     * understands it. 1: members fixed at the first start. 2: members change. 3: lambdas run on other replicas than
-     * the leader's too, and have canaries; changes carry trace contexts; members of shards name the map that they
-     * follow. 4: data directories and histories have identities. docs/operations/upgrades.md lists all levels. */
+    /* The cluster map's level rises once every member supports it. `level_min` stays 1, because a node opens the maps
+     * of all releases; see protocol/map/barrier.h. */
     uint16_t level_min, level;
     uint8_t peer_min, peer; /* core/shard/replication/peer.h, agreed on by each two nodes */
     uint16_t fabric_min, fabric;

@@ -1,5 +1,5 @@
 /* What a backup says about the history that its store had lost, where no remaining version shows the loss. With it, the
- * restored store answers GONE wherever the original did. Frozen from RESTORED_LOSSES_LEVEL on. */
+ * restored store answers GONE wherever the original did. Frozen. */
 #ifndef PROTOCOL_RESTORED_LOSSES_H
 #define PROTOCOL_RESTORED_LOSSES_H
 
@@ -8,8 +8,6 @@
 #include <stdint.h>
 
 struct json_t;
-
-#define RESTORED_LOSSES_LEVEL 7U
 
 /* --- Keys that vanished together with their deletes --- */
 

@@ -1,4 +1,4 @@
-/* What a backup says about the event times of the versions that it leaves out. Frozen from RESTORED_ORDER_LEVEL on.
+/* What a backup says about the event times of the versions that it leaves out. Frozen.
  *
  * A restored version is its key's reading only where no missing version can have been. Its *order* bounds the event
  * times of the key's earlier versions. It is the top byte of the version's origin tag (protocol/lambda/restored.h),
@@ -14,8 +14,6 @@
 #define PROTOCOL_RESTORED_ORDER_H
 
 #include "protocol/wire.h"
-
-#define RESTORED_ORDER_LEVEL 7U
 
 /* In place of the time from which a backup's range or listing has origin tags: the records have orders, but no origin
  * tags. */

@@ -6,8 +6,6 @@
 
 #include "protocol/wire.h"
 
-#define RETAINED_LEVEL 5U
-
 /* The first record of a range's page, or the only one of a watch's event. It has no key. Versions up to its `time` may
  * be missing, and `operation` has the WIRE_GAP flags. */
 #define WIRE_RECORD_GAP       1024U

@@ -95,12 +95,11 @@ _Static_assert(sizeof(struct wire_header) == 64, "frozen layout");
     64u /* event: the watch is caught up to header.time (progress). Reply by the object clock:                         \
            nothing that is still to come changes it */
 
-#define WIRE_FLAG_ISOLATED 128u /* lambda check: it is to run in a process of its own */
-#define WIRE_FLAG_SIGNED   256u /* lambda check: with a signature */
-#define WIRE_FLAG_TRACES                                                                                               \
-    512u /* request: records may carry trace contexts. Nodes of before level WIRE_TRACES_LEVEL have none to give */
-#define WIRE_FLAG_LIMITS 4096u  /* lambda check: with limits; from MAP_LEVEL_OPTIONS on */
-#define WIRE_FLAG_LABELS 65536u /* request: records may carry labels */
+#define WIRE_FLAG_ISOLATED 128u   /* lambda check: it is to run in a process of its own */
+#define WIRE_FLAG_SIGNED   256u   /* lambda check: with a signature */
+#define WIRE_FLAG_TRACES   512u   /* request: records may carry trace contexts */
+#define WIRE_FLAG_LIMITS   4096u  /* lambda check: with limits */
+#define WIRE_FLAG_LABELS   65536u /* request: records may carry labels */
 /* List, history and range with values: a lost value gives a WIRE_RECORD_LOST instead of CORRUPT. */
 #define WIRE_FLAG_LOST (1u << 24)
 
@@ -207,9 +206,7 @@ struct wire_command {
 _Static_assert(sizeof(struct wire_command) == 64, "frozen layout");
 
 /* A content type may be followed by the trace context of the change, and its size counts that too: whoever keeps types
- * keeps traces, and nothing is longer where there is none. The first byte of a trace is a zero, which no type has. From
- * this level of the cluster on, since older releases would take all of it for the type. */
-#define WIRE_TRACES_LEVEL 3u
+ * keeps traces, and nothing is longer where there is none. The first byte of a trace is a zero, which no type has. */
 _Static_assert(sizeof(struct sluice_trace) == 26 && offsetof(struct sluice_trace, version) == 0, "frozen layout");
 /* NULL: there is none. */
 static inline const struct sluice_trace *wire_trace(const char *type, size_t size)

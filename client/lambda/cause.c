@@ -372,7 +372,7 @@ static void lambda_wrote(struct cause_job *self)
     cause__set(self, "cut", json_null());
     cause__set(self, "run", json_null());
     if (early)
-        cause__explain(self, "The run was below cluster level 4, which records neither its origin nor its hops.");
+        cause__explain(self, "The run is from an early release, which recorded neither its origin nor its hops.");
     find_lambda(&self->job);
 }
 

@@ -44,9 +44,6 @@ static bool say_record(struct feed *self, const struct wire_record_view *view)
     if (record->time - 1 > self->closed)
         self->closed = record->time - 1;
     record__object(view, watch->values, NULL, &object);
-    if (!sluice_filter_wants(&watch->filter, object.deleted, object.size, object.content_type,
-                             object.content_type_size))
-        return true; /* a node of an older release sends everything */
     const struct sluice_watch_event event = {
         .type = object.deleted ? SLUICE_WATCH_DELETE : SLUICE_WATCH_PUT,
         .object = &object,

@@ -6,7 +6,6 @@
 #include "core/base/memory/buf.h"
 #include "protocol/series/reading.h"
 
-#define DETECTIONS_LEVEL 6U
 #define DETECTIONS_SLOTS 512U
 /* The label of the values that are no results. It is not JSON, so no detector has it. */
 #define DETECTIONS_UNREADABLE "?"

@@ -211,7 +211,7 @@ struct host_wanted {
     uint64_t since; /* as in host_group */
 };
 /* `map_epoch`: of the map that says so; where the log has followed a later one this node waits for that. `moving`: the
- * members are settled once the log says that they follow this map or a later one. Both 0 below level 3. */
+ * members are settled once the log says that they follow this map or a later one. */
 void host_group_want(struct host *self, uint32_t group, const struct host_wanted *nodes, uint32_t count,
                      uint64_t map_epoch, uint64_t moving);
 /* After a forced recovery: voters among `nodes` that were added before `incarnation` are gone. See paxos_set_lost. */

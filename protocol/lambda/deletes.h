@@ -8,10 +8,9 @@
 #define LAMBDA_DELETES "deletes"
 constexpr uint32_t LAMBDA_DELETES_LEVEL = 8;
 
-/* Level 1 is that of a new cluster, until all of its initial members have started. */
 static inline bool lambda_deletes_implied(uint32_t level)
 {
-    return level > 1 && level < LAMBDA_DELETES_LEVEL;
+    return level < LAMBDA_DELETES_LEVEL;
 }
 
 #endif

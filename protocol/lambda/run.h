@@ -16,7 +16,6 @@
 #include "protocol/wire.h"
 
 #define RUN_LEVEL           4u
-#define RUN_LEDGER_LEVEL    5u /* see WIRE_RUN_LEDGER */
 #define RUN_COMMAND_VERSION 2u
 #define RUN_CHECKS_MAX      256u
 #define RUN_TARGETS_MAX     8192u /* shards that one feed has ever committed in */

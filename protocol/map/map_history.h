@@ -16,7 +16,7 @@ struct map;
 
 enum map_history_cause {
     MAP_HISTORY_ORIGINAL,  /* founded by a release without identities and unchanged since; the id is 0 */
-    MAP_HISTORY_FOUNDED,   /* set when the last initial member registers, which may be after the first writes */
+    MAP_HISTORY_FOUNDED,   /* by its first change; in earlier releases, when the last initial member registered */
     MAP_HISTORY_RESTORED,  /* from a backup */
     MAP_HISTORY_RECOVERED, /* from a minority of its nodes */
 };

@@ -389,7 +389,7 @@ void machine_each_forgettable(const struct machine *self, uint64_t map_stamp, ui
         if (!may_exist(ledger, map_stamp, now) &&
             (ledger->fact.closed == 0 || ledger->first != NULL || outlived(ledger, now)))
             each(arg, ledger->client);
-    /* A feed without a ledger is from below RUN_LEDGER_LEVEL, and so older than the map. */
+    /* A feed without a ledger is from an old release, and so older than the map. */
     uint64_t id = 0;
     for (const struct runs_feed *feed = NULL; (feed = runs__next_feed(&self->runs, feed, &id)) != NULL;)
         if (find(&self->ledgers, id) == NULL)

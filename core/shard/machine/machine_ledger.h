@@ -1,4 +1,4 @@
-/* The deduplication records of lambdas' effects, from RUN_LEDGER_LEVEL on. Each client ID of a feed has a ledger: a
+/* The deduplication records of lambdas' effects. Each client ID of a feed has a ledger: a
  * watermark, below which all of its effects are finished, and one record for each effect above it. Nothing in a ledger
  * expires, and ledgers do not count toward the limits of other clients' records. */
 #ifndef SHARD_MACHINE_LEDGER_H

@@ -12,6 +12,7 @@
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_ledger.h"
 #include "protocol/lambda/author.h"
+#include "protocol/map/barrier.h"
 
 #define DELAY_NS     (3 * NS_PER_S) /* lets the last runs of a removed lambda end */
 #define COMMANDS_MAX 64u            /* of one search */
@@ -117,7 +118,7 @@ static void look(struct replica *replica, uint64_t now)
     const struct host_env *env = &replica->host->env;
     const struct map *map = replica->leading && env->map != NULL ? env->map(env->arg) : NULL;
     /* After a crash, a node can replay a map that is older than the feeds without a ledger, and lacks their lambdas. */
-    if (map == NULL || map->level < RUN_LEDGER_LEVEL) {
+    if (map == NULL || barrier_holds(map)) {
         *self = (struct orphans){0};
         return;
     }

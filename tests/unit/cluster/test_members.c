@@ -372,3 +372,17 @@ Test(members, whatever_happens_to_nodes_the_map_stays_whole, .init = open_three,
     settle_all();
     check_map();
 }
+
+Test(members, a_lambda_keeps_its_deletes_when_a_missing_initial_member_lets_the_level_rise, .fini = close_map)
+{
+    char *text = cluster_bootstrap((const uint8_t[16]){1}, (const uint16_t[]){1}, 1, CLUSTER_ROOT_SHARDS, 1, 0);
+    cr_assert_eq(apply(text), SLUICE_OK);
+    free(text);
+    cr_assert_eq(change("{\"change\":\"lambda_put\",\"name\":\"a\",\"version\":1,\"sha256\":\"%064d\",\"size\":1,"
+                        "\"placement\":\"leader\",\"watches\":[{\"kind\":1,\"pattern\":\"a/\"}]}",
+                        0),
+                 SLUICE_OK, "%s", last.words);
+    cr_assert_eq(change("{\"change\":\"node_register\",\"node\":1,\"incarnation\":\"1\",\"levels\":[1,%d]}", MAP_LEVEL),
+                 SLUICE_OK);
+    cr_assert(map->level == MAP_LEVEL && map_lambda_find(map, "a")->options.deletes);
+}
