@@ -138,11 +138,13 @@ static bool settle_begin(const struct wire_operation_view *view, const struct wi
 }
 
 /* A lambda cannot react to a refusal as a client can, so its append creates a missing key. */
-static bool may_create(const struct host__patch *patch, const struct wire_operation_view *view)
+static bool may_create(const struct replica *self, const struct host__patch *patch,
+                       const struct wire_operation_view *view)
 {
     const struct wire_delta *asked = view->value;
     return asked->codec == WIRE_CODEC_APPEND && wire_run_of(patch__command(patch->body)) != NULL &&
-           (view->operation->flags & (WIRE_IF_VERSION | WIRE_IF_PRESENT)) == 0;
+           (view->operation->flags & (WIRE_IF_VERSION | WIRE_IF_PRESENT)) == 0 &&
+           self->host->level >= PARKED_RETRY_LEVEL;
 }
 
 /* The state machine knows such an entry by its base, which is no live version. */
@@ -476,7 +478,7 @@ static enum sluice_status prepare_one(struct replica *self, struct host__patch *
         return SLUICE_OK;
     unsettle(out);
     enum sluice_status status = settle_one(self, patch, view, run, out, revision);
-    if (status == SLUICE_OK && !out->tip.live && may_create(patch, view))
+    if (status == SLUICE_OK && !out->tip.live && may_create(self, patch, view))
         settle_creation(view, out);
     /* Until then it may be read more than once: an append asks for the value only where it turns out to need it. */
     if (status != SLUICE_AGAIN || lane->asked != NULL)
