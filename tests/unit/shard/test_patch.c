@@ -3,7 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/base/crc.h"
 #include "core/versions/delta.h"
+#include "protocol/lambda/parked_retry.h"
+#include "protocol/lambda/run.h"
 #include "protocol/query/layout__.h"
 #include "tests/unit/shard/small.h"
 
@@ -63,6 +66,45 @@ Test(patch, makes_the_next_version_of_what_is_there)
 Test(patch, of_nothing_or_of_a_deleted_object_is_refused)
 {
     cr_assert_eq(patch("none", WIRE_CODEC_APPEND, "x", 0), SLUICE_NOT_FOUND);
+}
+
+static enum sluice_status append_as_lambda(void)
+{
+    struct small_link link = {};
+    struct {
+        struct wire_header header;
+        struct wire_command command;
+        struct wire_run run;
+        struct wire_operation operation;
+        [[gnu::nonstring]] char key[8];
+        struct wire_delta delta;
+        [[gnu::nonstring]] char text[8];
+    } message = {
+        .header = {.magic = WIRE_MAGIC, .version = WIRE_VERSION, .type = WIRE_WRITE, .request_id = 1, .shard = 1},
+        .command = {.version = RUN_COMMAND_VERSION, .kind = WIRE_COMMAND_WRITE, .operation_count = 1},
+        .run = {.size = sizeof(message.run), .origin.id = 1},
+        .operation = {.kind = WIRE_PATCH, .key_size = 8, .value_size = sizeof(message.delta) + 8},
+        .key = "new/list",
+        .delta = {.codec = WIRE_CODEC_APPEND, .bytes = 8},
+        .text = "an entry"};
+    message.operation.size = (uint32_t)wire_operation_bytes(8, 0, message.operation.value_size);
+    message.command.size = message.header.body_size = sizeof(message) - sizeof(message.header);
+    message.header.body_crc = crc32c(&message.command, message.command.size);
+    host_client_message(small.nodes[small_wait_leader()].host, &link, &message, sizeof(message));
+    small_run(30 * SMALL_MS);
+    cr_assert_eq(link.replies, 1);
+    return (enum sluice_status)link.header.status;
+}
+
+Test(patch, of_a_lambda_creates_its_key_only_once_every_replica_can_apply_that)
+{
+    struct host *leader = small.nodes[small_wait_leader()].host;
+    host_set_level(leader, PARKED_RETRY_LEVEL - 1);
+    cr_assert_eq(append_as_lambda(), SLUICE_NOT_FOUND);
+    host_set_level(leader, PARKED_RETRY_LEVEL);
+    host_set_level(leader, 1); /* a map that is replayed after a restart */
+    cr_assert_eq(append_as_lambda(), SLUICE_OK);
+    expect("new/list", "an entry");
 }
 
 Test(patch, that_does_not_fit_is_refused_with_words_and_changes_nothing)
