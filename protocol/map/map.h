@@ -339,8 +339,6 @@ bool map_pool_takes(const struct map_pool *pool, unsigned codec);
 /* {"codecs", "lambda", "chain"}, as users and the document write it; NULL where the pool says nothing of deltas, or
  * without memory. The caller's. */
 struct json_t *map_deltas_json(const struct map_pool *pool);
-/* Adds "backlog" to a pool's document, unless it has the defaults. False: no memory. */
-bool map_backlog_write(const struct map_backlog *self, struct json_t *pool);
 /* A sentence on what a lambda's name is, where this is none; else NULL. Frozen: nodes of different releases must agree
  * on it. */
 const char *map_lambda_name_error(const char *name);
