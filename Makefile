@@ -60,7 +60,8 @@ folders := gateway gateway/http gateway/grpc gateway/service gateway/mirror gate
 protos := $(wildcard api/proto/*.proto)
 lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas/*/*.cc))))
 units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.c))))
-fuzzers := $(patsubst tests/fuzz/%.c,%,$(wildcard tests/fuzz/fuzz_*.c))
+fuzz_sources := $(wildcard tests/fuzz/*/fuzz_*.c)
+fuzzers := $(basename $(notdir $(fuzz_sources)))
 single := $(basename $(wildcard tests/bench/*.c tests/bench/micro/*.c tests/cluster/api/contract/*.c tests/rdma-vm/*.c)) # one file, one program
 
 # A folder's sources include those of its subfolders at any depth, except these, which are built on their own.
@@ -178,13 +179,13 @@ $(foreach u,$(units),$(eval $(call unit,$(u)): $(call objects,tests/unit/$(u)) $
 $(out)/tests/bench/put_cost: LDFLAGS += -Wl,--wrap=clock_monotonic_ns,--wrap=clock_realtime_ns,--wrap=random_os
 # libsluice is tested in simulated time.
 $(call unit,client): LDFLAGS += -Wl,--wrap=clock_monotonic_ns
-# tests/unit/shard/test_repair.c decides when a read of the fetch thread ends.
+# tests/unit/shard/replication/test_repair.c decides when a read of the fetch thread ends.
 $(call unit,shard): LDFLAGS += -Wl,--wrap=rocksdb_release_snapshot
 # tests/unit/shard/test_retention.c and test_backfills.c count these reads, or make them fail.
 $(call unit,shard): LDFLAGS += -Wl,--wrap=versions_header,--wrap=versions_next,--wrap=versions_by_version
 # This turns on the checks of core/base/audit.h.
 $(call unit,shard) $(call unit,cluster): $(out)/tests/unit/versions/audit.c.o
-$(call unit,versions) $(out)/fuzz_wal $(out)/fuzz_values: $(out)/tests/sim/value_disk.c.o
+$(call unit,versions) $(out)/fuzz_wal $(out)/fuzz_values: $(out)/tests/sim/platform/value_disk.c.o
 # A sweep deletes between two steps of a read (test_sweep_races.c).
 $(call unit,versions): LDFLAGS += -Wl,--wrap=rocksdb_write,--wrap=rocksdb_get_pinned,--wrap=rocksdb_create_iterator,--wrap=rocksdb_create_snapshot,--wrap=log_write
 # tests/unit/versions/test_yielding.c counts these calls.
@@ -394,12 +395,12 @@ fuzz: ## run the fuzzers: MINUTES=60 in all, or SECONDS=10 each (FUZZ="name ..."
 
 fuzzers: $(addprefix $(out)/,$(fuzzers))
 # The gateway is fuzzed in front of the store in memory of its unit tests.
-$(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fake_*.c))
+$(out)/fuzz_http: $(patsubst %,$(out)/%.o,$(wildcard tests/unit/gateway/fakes/*.c))
 $(out)/fuzz_layout: $(patsubst %,$(out)/cli/%.c.o,common/common common/show remote/layout)
 $(out)/fuzz_mqtt: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time bridge/payload bridge/topic)
 $(out)/fuzz_camera: $(patsubst %,$(out)/%.c.o,cli/common/common cli/common/show cli/video/address $(addprefix video/,bitstream files/name_time rtsp/auth rtsp/message rtsp/rtp)) $(call objects,video/syntax)
 $(out)/fuzz_operand: $(patsubst %,$(out)/cli/%.c.o,common/common common/show copy/operand)
-$(out)/fuzz_table: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time $(addprefix table/,cell column_type convert last_line likeness read_csv read_lines row_time split survey table write_csv)) $(call objects,cli/dates)
+$(out)/fuzz_table: $(patsubst %,$(out)/cli/%.c.o,common/common common/show bridge/event_time $(addprefix table/,cell read/column_type convert read/last_line likeness read/read_csv read/read_lines row_time read/split read/survey read/table write_csv)) $(call objects,cli/dates)
 $(out)/sluice $(out)/fuzz_table: LDLIBS += -lcsv
 $(out)/fuzz_site: $(patsubst %,$(out)/cli/%.c.o,common/common common/show apply/document apply/slips apply/source)
 $(out)/sluice $(out)/fuzz_site: LDLIBS += -lyaml
@@ -408,7 +409,8 @@ $(out)/fuzz_options: $(out)/node/options.c.o
 $(out)/fuzz_peer $(out)/fuzz_reference: $(out)/core/shard/replication/peer.c.o
 # These archives would take a quarter of the build's time. A fuzzer names the objects that it needs from them.
 unfuzzed := $(foreach d,node core/cluster core/shard core/consensus,$(call library,$(d)))
-$(out)/fuzz_%: $(out)/tests/fuzz/fuzz_%.c.o $(filter-out $(unfuzzed),$(libraries))
+$(foreach f,$(fuzz_sources),$(eval $(out)/$(basename $(notdir $(f))): $(out)/$(f).o))
+$(addprefix $(out)/,$(fuzzers)): $(filter-out $(unfuzzed),$(libraries))
 	$(call say,LINK,$@)$(subst -no-link,,$(link))
 # CI saves a build by linking the fuzzers with the objects of MODE=asan. Only a fuzzer's own file then guides libFuzzer.
 ifeq ($(MODE),asan)

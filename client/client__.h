@@ -9,8 +9,8 @@
 #include "api/sluice.h"
 #include "client/history__.h"
 #include "core/base/clock.h"
-#include "core/base/drain.h"
 #include "core/base/memory/buf.h"
+#include "core/base/metrics/drain.h"
 #include "core/base/pattern.h"
 #include "core/base/random.h"
 #include "core/rdma/fabric.h"
@@ -481,7 +481,7 @@ void task__refuse(struct task *self, enum sluice_status status, const char *why)
 
 void record__object(const struct wire_record_view *view, bool values, struct sluice_value *owner,
                     struct sluice_object *out);
-/* For a backup: gives the tombstone of a purge its type; see protocol/restored_losses.h. */
+/* For a backup: gives the tombstone of a purge its type; see protocol/backup/restored_losses.h. */
 void record__show_purge(const struct wire_record_view *view, struct sluice_object *object);
 /* For a backup: puts the label of a result's origin before the object's labels, which can then exceed their limit. */
 void record__show_origin(const struct wire_record_view *view, struct sluice_object *object);

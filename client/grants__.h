@@ -3,7 +3,7 @@
 #define CLIENT_GRANTS_INTERNAL_H
 
 #include "client/client__.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
 
 /* As map_lambda_find and map_graph_find in the client's map, but NULL for what the caller does not own. */
 const struct map_lambda *grants__lambda(const struct job *job, const char *name);

@@ -5,7 +5,7 @@
 #include "client/client__.h"
 #include "client/objects/reads.h"
 #include "core/base/text.h"
-#include "protocol/restored_losses.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/stored_type.h"
 
 void record__object(const struct wire_record_view *view, bool values, struct sluice_value *owner,

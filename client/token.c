@@ -6,7 +6,7 @@
 #include "client/client__.h"
 #include "core/base/crc.h"
 #include "core/base/panic.h"
-#include "protocol/base64.h"
+#include "protocol/text/base64.h"
 
 #define TOKEN_VERSION   1u
 #define TOKEN_BYTES_MAX 4096u

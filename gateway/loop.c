@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/queue.h"
+#include "core/base/system/queue.h"
 #include "gateway/http/http.h"
 #include "gateway/http/listener.h"
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "core/base/clock.h"
-#include "protocol/duration.h"
+#include "protocol/text/duration.h"
 
 #define DRAIN_MS_DEFAULT 25000u /* within the 30 s that Kubernetes allows by default */
 #define DRAIN_MS_MAX     3600000u

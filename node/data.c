@@ -12,8 +12,8 @@
 #include "core/base/crc.h"
 #include "node/check__.h"
 #include "node/node__.h"
-#include "protocol/hex.h"
 #include "protocol/map/barrier.h"
+#include "protocol/text/hex.h"
 
 #define CHECKSUM "crc32c"
 #define ASIDE    "set-aside-"

@@ -10,9 +10,9 @@
 #include "api/sluice.h"
 #include "core/base/address.h"
 #include "node/node__.h"
-#include "protocol/hex.h"
 #include "protocol/map/barrier.h"
 #include "protocol/map/generation.h"
+#include "protocol/text/hex.h"
 
 #define JOIN_NS   (30 * NS_PER_S)
 #define ASK_MS    2000u

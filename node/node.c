@@ -11,10 +11,10 @@
 #include <unistd.h>
 
 #include "core/base/address.h"
-#include "core/base/files.h"
 #include "core/base/memory/arena.h"
 #include "core/base/memory/prefault.h"
 #include "core/base/options/precheck.h"
+#include "core/base/system/files.h"
 #include "core/versions/usage/footprint.h"
 #include "node/check__.h"
 #include "node/node__.h"

@@ -8,8 +8,8 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
-#include "protocol/lambda/device.h"
-#include "protocol/lambda/lambda_limits.h"
+#include "protocol/lambda/options/device.h"
+#include "protocol/lambda/options/lambda_limits.h"
 #include "protocol/map/labels.h"
 
 #define NODE_FOUNDERS_MAX 7 /* initial members of a cluster; further nodes join them */

@@ -10,17 +10,17 @@
 #include "core/base/log/log.h"
 #include "core/base/memory/buf.h"
 #include "core/base/panic.h"
-#include "core/base/queue.h"
 #include "core/base/random.h"
+#include "core/base/system/queue.h"
 #include "core/cluster/participant.h"
 #include "core/rdma/fabric.h"
 #include "core/shard/host.h"
 #include "core/versions/versions.h"
 #include "core/versions/wal/wal.h"
-#include "node/clock_file.h"
-#include "node/metrics.h"
+#include "node/disk/clock_file.h"
+#include "node/disk/scrub_file.h"
 #include "node/node.h"
-#include "node/scrub_file.h"
+#include "node/status/metrics.h"
 
 #define NODE_MEMBERS_MAX   63 /* nodes of a cluster */
 #define NODE_ADDRESSES_MAX 4

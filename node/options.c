@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/healing/monitor.h"
-#include "protocol/duration.h"
+#include "protocol/text/duration.h"
 
 #define MIB            (UINT64_C(1) << 20)
 #define TIB            (UINT64_C(1) << 40)

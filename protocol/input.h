@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "protocol/duration.h"
+#include "protocol/text/duration.h"
 
 #define INPUT_EVERY_MS_MIN     UINT64_C(1000)
 #define INPUT_EVERY_MS_MAX     (UINT64_C(366) * 24 * 3600 * 1000)

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "api/sluice_large.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 #include "protocol/wire.h"
 
 static const char magic[3] = {'\0', 'L', '1'};

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 /* version "-" trace-id "-" parent-id "-" trace-flags, all but the dashes in lower-case hex digits. */
 enum { ID_AT = 3, PARENT_AT = 36, FLAGS_AT = 53, TEXT_SIZE = SLUICE_TRACE_TEXT_BYTES - 1 };

@@ -2,8 +2,8 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "protocol/backdated.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/event_time/corrections.h"
 #include "protocol/stored_labels.h"
 
 static const char bad_name[] =

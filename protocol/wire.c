@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/backup/restored_order.h"
 #include "protocol/bulk.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/call.h"
 #include "protocol/lambda/run.h"
-#include "protocol/restored_order.h"
 #include "protocol/retained.h"
 #include "protocol/stored_type.h"
 

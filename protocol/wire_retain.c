@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/restored_losses.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/retained.h"
 
 #define KEY "retention" /* an operation has one */

@@ -3,10 +3,10 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "cli/common/hangup.h"
-#include "cli/common/metrics_server.h"
-#include "core/base/files.h"
-#include "core/base/prometheus.h"
+#include "cli/common/service/hangup.h"
+#include "cli/common/service/metrics_server.h"
+#include "core/base/metrics/prometheus.h"
+#include "core/base/system/files.h"
 #include "video/camera.h"
 #include "video/commands.h"
 #include "video/heartbeats.h"

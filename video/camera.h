@@ -2,12 +2,12 @@
 #ifndef VIDEO_CAMERA_H
 #define VIDEO_CAMERA_H
 
-#include "cli/common/heartbeat.h"
-#include "cli/common/late_log.h"
+#include "cli/common/service/heartbeat.h"
+#include "cli/common/service/late_log.h"
 #include "cli/video/options.h"
 #include "core/base/log/repeat.h"
-#include "video/backlog.h"
 #include "video/diagnosis.h"
+#include "video/output/backlog.h"
 
 #define CAMERA_LOG "camera"
 

@@ -2,8 +2,8 @@
 #include <math.h>
 
 #include "video/framer.h"
+#include "video/output/store.h"
 #include "video/rtsp/choice.h"
-#include "video/store.h"
 
 #define WAITING_MAX      1024
 #define RATE_ERROR       0.1 /* before a warning */

@@ -3,7 +3,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "cli/common/heartbeat.h"
+#include "cli/common/service/heartbeat.h"
 
 struct member {
     struct camera camera;

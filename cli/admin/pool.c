@@ -10,11 +10,11 @@
 #include "cli/common/help.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
-#include "protocol/bom.h"
 #include "protocol/map/labels.h"
 #include "protocol/map/pool_options.h"
 #include "protocol/map/timing.h"
-#include "protocol/time_unit.h"
+#include "protocol/text/bom.h"
+#include "protocol/text/time_unit.h"
 
 enum { OPTION_POLICY = 256, OPTION_FORCE, OPTION_LISTED /* and one for each further row of pool_options */ };
 

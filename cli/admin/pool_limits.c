@@ -5,7 +5,7 @@
 #include "core/base/text.h"
 #include "protocol/map/backlog_defaults.h"
 #include "protocol/map/pool_options.h"
-#include "protocol/size.h"
+#include "protocol/text/size.h"
 
 static const char *text_of(const json_t *pool, const char *name)
 {

@@ -6,7 +6,7 @@
 
 #include "cli/common/http.h"
 #include "protocol/map/quota.h"
-#include "protocol/size.h"
+#include "protocol/text/size.h"
 
 #define OPTION_LIMIT 256 /* plus an enum quota_limit */
 #define OPTION_RESET (OPTION_LIMIT + QUOTA_LIMITS)

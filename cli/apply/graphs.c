@@ -2,7 +2,7 @@
 #include "cli/apply/record.h"
 #include "cli/lambda/state_loss.h"
 #include "client/lambda/graph_check.h"
-#include "protocol/lambda/lambda_pins.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
 
 static int parse(struct site *site, const struct site_entry *entry, struct graph **out)
 {

@@ -7,7 +7,7 @@
 #include "cli/lambda/bundle.h"
 #include "cli/lambda/upload.h"
 #include "core/base/clock.h"
-#include "protocol/lambda/conventions.h"
+#include "protocol/lambda/options/conventions.h"
 #include "protocol/map/rename.h"
 
 #define LOADING_POLL_US 250000

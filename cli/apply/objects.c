@@ -12,7 +12,7 @@
 #include "cli/common/folder.h"
 #include "cli/remote/remote.h"
 #include "core/base/clock.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define COMPARE_BYTES  (UINT64_C(8) << 20)
 #define TYPE_BYTES_MAX 255U

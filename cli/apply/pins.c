@@ -3,8 +3,8 @@
 
 #include "cli/apply/site.h"
 #include "cli/remote/remote.h"
-#include "protocol/lambda/lambda_pins.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
+#include "protocol/lambda/options/permissions.h"
 
 /* Returns an errno value. Version 0 is the latest. */
 static int find_version(const struct site *site, struct remote *remote, const char *key, uint64_t version)

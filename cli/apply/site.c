@@ -6,7 +6,7 @@
 #include "core/base/clock.h"
 #include "protocol/map/pool_options.h"
 #include "protocol/map/preview.h"
-#include "protocol/size.h"
+#include "protocol/text/size.h"
 
 #define SECRET_BYTES_MAX (64U << 10)
 

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "protocol/lambda/lambda_pins.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
 
 #define RENEW_US     1000000U
 #define TICK_US      10000U

@@ -9,9 +9,9 @@
 #include "cli/backup/backup_lambdas.h"
 #include "core/base/clock.h"
 #include "core/base/crc.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/lambda/result_origin.h"
 #include "protocol/large.h"
-#include "protocol/restored_losses.h"
 #include "protocol/wire.h"
 
 /* The latest version so far of a key that an incremental backup changes. */

@@ -9,11 +9,11 @@
 
 #include "cli/backup/backup_file.h"
 #include "core/base/crc.h"
-#include "protocol/hex.h"
-#include "protocol/lambda/bundle.h"
+#include "protocol/lambda/files/bundle.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/run.h"
 #include "protocol/lambda/waiting.h"
+#include "protocol/text/hex.h"
 
 void backup_lambdas_free(struct backup_lambdas *self)
 {

@@ -7,8 +7,8 @@
 #include "cli/backup/restore_keys.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
-#include "protocol/restored_losses.h"
-#include "protocol/restored_order.h"
+#include "protocol/backup/restored_losses.h"
+#include "protocol/backup/restored_order.h"
 
 #define SILENCE_SECONDS 600 /* the store may have to examine every key before a restore continues */
 /* It exists while pools wait for their retention. Without it, a repeated restore could not tell them from pools whose

@@ -1,8 +1,8 @@
 /* Fills in the settings of lambdas that the backup of an earlier release does not name. */
 #include "cli/backup/restore.h"
 #include "cli/common/http.h"
-#include "protocol/lambda/conventions.h"
 #include "protocol/lambda/deletes.h"
+#include "protocol/lambda/options/conventions.h"
 
 /* Backups name the mark from 0.7.0 on. Before that, only a list of waiting events shows that the store was of 0.6.0. */
 static void settle_mark(const struct backup_lambdas *backup, json_t *lambda)

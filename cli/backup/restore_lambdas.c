@@ -7,8 +7,8 @@
 #include "cli/common/http.h"
 #include "cli/lambda/bundle.h"
 #include "protocol/lambda/deletes.h"
-#include "protocol/lambda/permissions.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
+#include "protocol/lambda/options/permissions.h"
 #include "protocol/map/map.h"
 
 struct installer {

@@ -7,7 +7,7 @@
 #include "cli/backup/restore.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 #include "protocol/map/takeover.h"
 
 #define POLL_US 100000U

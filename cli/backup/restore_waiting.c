@@ -7,8 +7,8 @@
 #include "cli/backup/restore.h"
 #include "cli/common/http.h"
 #include "core/base/clock.h"
-#include "protocol/lambda/health.h"
-#include "protocol/lambda/lambda_pins.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
+#include "protocol/lambda/graph/health.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/restored.h"
 

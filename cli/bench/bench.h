@@ -6,7 +6,7 @@
 
 #include "api/sluice_blocking.h"
 #include "cli/common/cli.h"
-#include "core/base/histogram.h"
+#include "core/base/metrics/histogram.h"
 #include "core/base/options/option.h"
 
 #define BENCH_LIST_MAX      8u

@@ -6,8 +6,8 @@
 #include "core/base/address.h"
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
-#include "protocol/duration.h"
-#include "protocol/size.h"
+#include "protocol/text/duration.h"
+#include "protocol/text/size.h"
 
 #define VALUE_BYTES_MAX (64u << 20)
 #define RATE_MAX        10000000u

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "cli/bench/bench.h"
-#include "protocol/size.h"
+#include "protocol/text/size.h"
 
 #define ROW_HEAD    "%-10s  %-3s  %8s  %9s"
 #define PERCENTILES 4u

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "cli/common/credential.h"
-#include "protocol/bom.h"
+#include "protocol/text/bom.h"
 
 #define POLL_MS            100
 #define LINGER_NS          NS_PER_S

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "cli/common/heartbeat.h"
+#include "cli/common/service/heartbeat.h"
 
 static struct heartbeat_thread thread;
 static struct heartbeat heartbeat = {.kind = "bridge"};

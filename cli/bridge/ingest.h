@@ -5,7 +5,7 @@
 #include <mosquitto.h>
 
 #include "cli/bridge/puts.h"
-#include "cli/common/late_log.h"
+#include "cli/common/service/late_log.h"
 
 struct ingest {
     struct bridge *bridge; /* set by the owner; the rest starts as zero */

@@ -4,7 +4,7 @@
 #define CLI_BRIDGE_MARKER_H
 
 #include "cli/bridge/broker.h"
-#include "cli/common/reporter.h"
+#include "cli/common/service/reporter.h"
 
 struct marker {
     struct broker *broker;

@@ -1,7 +1,7 @@
 #include "cli/bridge/metrics.h"
 
 #include "cli/common/cli.h"
-#include "core/base/prometheus.h"
+#include "core/base/metrics/prometheus.h"
 
 static const struct {
     const char *name, *help;

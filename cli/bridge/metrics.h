@@ -2,7 +2,7 @@
 #ifndef CLI_BRIDGE_METRICS_H
 #define CLI_BRIDGE_METRICS_H
 
-#include "cli/common/metrics_server.h"
+#include "cli/common/service/metrics_server.h"
 
 enum bridge_metric {
     BRIDGE_SUBSCRIBED,

@@ -6,8 +6,8 @@
 
 #include "core/base/crc.h"
 #include "core/base/text.h"
-#include "protocol/bom.h"
-#include "protocol/json_scan.h"
+#include "protocol/text/bom.h"
+#include "protocol/text/json_scan.h"
 
 #define JSON_BYTES_MAX   (16u << 20)
 #define TYPE_BYTES_MAX   255u

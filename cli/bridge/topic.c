@@ -5,7 +5,7 @@
 
 #include "cli/common/cli.h"
 #include "core/base/text.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define HASH_MARK    "%~" /* no escape produces it */
 #define SHARED_START "$share/"

@@ -12,7 +12,7 @@
 
 #include "api/sluice_version.h"
 #include "core/base/memory/buf.h"
-#include "protocol/duration.h"
+#include "protocol/text/duration.h"
 
 #define CLI_RELEASE SLUICE_RELEASE
 

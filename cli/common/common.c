@@ -10,7 +10,7 @@
 #include "core/base/clock.h"
 #include "core/base/options/option.h"
 #include "core/base/timestamp.h"
-#include "protocol/file_type.h"
+#include "protocol/text/file_type.h"
 
 #define DEFAULT_URL        "http://127.0.0.1:8080"
 #define DEFAULT_TIMEOUT_MS 5000u

@@ -12,7 +12,7 @@
 #include <zip.h>
 
 #include "core/base/text.h"
-#include "protocol/lambda/bundle.h"
+#include "protocol/lambda/files/bundle.h"
 
 #define DOS_DATE     ((1U << 5) | 1) /* 1980-01-01 */
 #define DEPTH_MAX    64

@@ -1,9 +1,9 @@
-/* Packs a folder into one object's value (protocol/lambda/folder.h). */
+/* Packs a folder into one object's value (protocol/lambda/files/folder.h). */
 #ifndef CLI_FOLDER_H
 #define CLI_FOLDER_H
 
 #include "cli/common/cli.h"
-#include "protocol/lambda/folder.h"
+#include "protocol/lambda/files/folder.h"
 
 #define CLI_FOLDER_ERROR_BYTES 1400U
 

@@ -13,8 +13,8 @@
 #include "cli/common/http_check.h"
 #include "cli/common/retry.h"
 #include "core/base/clock.h"
-#include "protocol/hex.h"
-#include "protocol/lambda/lambda_limits.h"
+#include "protocol/lambda/options/lambda_limits.h"
+#include "protocol/text/hex.h"
 
 #define ERROR_BYTES_MAX    (1u << 20)
 #define ANSWER_BYTES_MAX   (UINT32_C(1) << 30)

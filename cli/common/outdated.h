@@ -2,7 +2,7 @@
 #define CLI_OUTDATED_H
 
 #include "cli/common/cli.h"
-#include "protocol/lambda/replace.h"
+#include "protocol/lambda/backfill/replace.h"
 
 /* Prints a response's list of outdated lambdas, which may be NULL, on standard error. Each command has its own line. */
 void cli_tell_outdated(const struct cli_common *common, const json_t *list);

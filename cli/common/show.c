@@ -9,7 +9,7 @@
 #include "cli/common/cli.h"
 #include "core/base/panic.h"
 #include "core/base/text.h"
-#include "protocol/base64.h"
+#include "protocol/text/base64.h"
 #include "protocol/wire.h"
 
 void cli_print_json(const json_t *json)

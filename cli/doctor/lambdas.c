@@ -4,7 +4,7 @@
 #include "cli/doctor/checks.h"
 #include "cli/doctor/values.h"
 #include "cli/lambda/health.h"
-#include "protocol/lambda/replace.h"
+#include "protocol/lambda/backfill/replace.h"
 
 struct cause {
     char text[256];

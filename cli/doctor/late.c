@@ -1,5 +1,5 @@
 /* Pools that have had late readings recently. */
-#include "protocol/late.h"
+#include "protocol/event_time/late.h"
 #include "cli/doctor/checks.h"
 #include "cli/doctor/values.h"
 

@@ -9,7 +9,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "core/base/cgroup.h"
+#include "core/base/system/cgroup.h"
 
 #define LINE_BYTES  (PATH_MAX + 256)
 #define PERIODS_MIN 100 /* fewer say nothing: a program that starts is often throttled */

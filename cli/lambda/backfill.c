@@ -8,7 +8,7 @@
 #include "cli/lambda/upload.h"
 #include "core/base/clock.h"
 #include "core/base/timestamp.h"
-#include "protocol/lambda/replace.h"
+#include "protocol/lambda/backfill/replace.h"
 
 #define STATUS_TIMEOUT_MS 10000u
 #define POLL_US           200000u

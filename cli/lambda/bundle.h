@@ -1,9 +1,10 @@
-/* Uploading bundles (protocol/lambda/bundle.h). Functions that return an int give an exit code, after a complaint. */
+/* Uploading bundles (protocol/lambda/files/bundle.h). Functions that return an int give an exit code, after a
+ * complaint. */
 #ifndef CLI_BUNDLE_H
 #define CLI_BUNDLE_H
 
 #include "cli/common/cli.h"
-#include "protocol/lambda/bundle.h"
+#include "protocol/lambda/files/bundle.h"
 
 struct cli_bundle {
     const char *path;            /* a folder, or one Python file */

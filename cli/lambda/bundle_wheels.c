@@ -12,7 +12,7 @@
 
 #include "cli/common/http.h"
 #include "cli/lambda/bundle.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define NO_REQUIREMENTS 3 /* an exit code of the script */
 

@@ -3,7 +3,7 @@
 #define CLI_DRAW_H
 
 #include "core/base/memory/buf.h"
-#include "protocol/lambda/graph.h"
+#include "protocol/lambda/graph/graph.h"
 
 /* One line of the tree: the vertex's name behind the branches that lead to it. `again`: it has a line of its own
  * elsewhere, with all that follows. */

@@ -4,7 +4,7 @@
 
 #include "cli/common/confirm.h"
 #include "cli/lambda/lambda.h"
-#include "protocol/lambda/bundle.h"
+#include "protocol/lambda/files/bundle.h"
 
 /* An environment implies the profile "model", so a larger file with another profile is not worth its download. */
 static constexpr json_int_t SMALL_FILE_BYTES = 1 << 20;

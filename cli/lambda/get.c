@@ -6,7 +6,7 @@
 
 #include "cli/lambda/health.h"
 #include "cli/lambda/lambda.h"
-#include "protocol/lambda/replace.h"
+#include "protocol/lambda/backfill/replace.h"
 
 #define VALUE_BYTES_MAX 144 /* with its heading, a row fills at most two lines of 80 columns */
 #define COUNT(array)    (sizeof(array) / sizeof((array)[0]))

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "cli/common/http.h"
-#include "protocol/lambda/signature.h"
+#include "protocol/lambda/files/signature.h"
 
 /* --- Signing ----------------------------------------------------------------------------------------------------- */
 

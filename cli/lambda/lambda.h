@@ -5,7 +5,7 @@
 #include <openssl/sha.h>
 
 #include "cli/common/http.h"
-#include "protocol/lambda/lambda_options.h"
+#include "protocol/lambda/options/lambda_options.h"
 
 /* To be compiled, and then to be tried: the store gives each 5 s, and says what was wrong when they are over. */
 #define TRIAL_TIMEOUT_MS 15000

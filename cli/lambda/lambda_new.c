@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "cli/common/cli.h"
-#include "core/base/files.h"
+#include "core/base/system/files.h"
 #include "protocol/map/map.h"
 
 static const unsigned char cli_template_makefile[] = {

@@ -12,9 +12,9 @@
 #include "cli/lambda/upload.h"
 #include "core/base/clock.h"
 #include "core/base/text_file.h"
-#include "protocol/bom.h"
-#include "protocol/lambda/conventions.h"
-#include "protocol/lambda/lambda_name.h"
+#include "protocol/lambda/options/conventions.h"
+#include "protocol/lambda/options/lambda_name.h"
+#include "protocol/text/bom.h"
 
 /* --- put --------------------------------------------------------------------------------------------------------- */
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 static void add_part(curl_mime *mime, const char *name, const char *type, const char *file_name, const void *data,
                      size_t size)

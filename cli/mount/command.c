@@ -12,7 +12,7 @@
 #include "cli/mount/draft.h"
 #include "cli/mount/file.h"
 #include "cli/mount/pages.h"
-#include "core/base/files.h"
+#include "core/base/system/files.h"
 #include "core/base/text.h"
 
 #define TIMEOUT_MS  30000u

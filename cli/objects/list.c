@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "cli/common/labels.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/corrections.h"
 
 #define PAGE_MAX  1000u
 #define LIMIT_MAX (UINT64_C(1) << 53)

@@ -12,7 +12,7 @@
 #include "cli/objects/large.h"
 #include "core/base/clock.h"
 #include "core/base/timestamp.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/corrections.h"
 
 #define PAGE_RECORDS   500
 #define PAGE_BYTES_MAX (32u << 20) /* kept at once, or one version */

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/clock.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define STEM_BYTES  200u
 #define HASH_DIGITS 32u

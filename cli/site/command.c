@@ -8,13 +8,13 @@
 #include <unistd.h>
 
 #include "cli/apply/command.h"
-#include "cli/common/hangup.h"
+#include "cli/common/service/hangup.h"
 #include "cli/site/loader.h"
 #include "cli/site/service.h"
 #include "cli/site/workers.h"
 #include "core/base/clock.h"
-#include "core/base/files.h"
 #include "core/base/log/log.h"
+#include "core/base/system/files.h"
 
 #define TICK_MS 500
 

@@ -5,7 +5,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/common/heartbeat.h"
+#include "cli/common/service/heartbeat.h"
 #include "cli/site/child.h"
 
 #define DISMISS_ATTEMPTS 3

@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/common/heartbeat.h"
+#include "cli/common/service/heartbeat.h"
 #include "cli/site/child.h"
 #include "cli/site/launch.h"
 #include "cli/site/schedule.h"

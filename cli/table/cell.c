@@ -1,6 +1,6 @@
 #include "cli/table/cell.h"
 
-#include "protocol/json_members.h"
+#include "protocol/text/json_members.h"
 
 void append_quoted(struct bytes *out, const char *text, size_t size)
 {

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "cli/common/cli.h"
-#include "protocol/csv_cell.h"
+#include "protocol/text/csv_cell.h"
 
 static inline void append_json(struct bytes *out, struct json_text text)
 {

@@ -7,7 +7,7 @@
 #include <sys/param.h>
 
 #include "core/base/text.h"
-#include "protocol/json_members.h"
+#include "protocol/text/json_members.h"
 
 #define REPORTS_MAX 10 /* of rows that are left out */
 

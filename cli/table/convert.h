@@ -4,7 +4,7 @@
 
 #include "cli/dates/pattern.h"
 #include "cli/dates/repeated.h"
-#include "cli/table/last_line.h"
+#include "cli/table/read/last_line.h"
 
 #define MISSING_VALUES_MAX 32
 

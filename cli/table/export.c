@@ -11,14 +11,14 @@
 #include "cli/common/labels.h"
 #include "cli/common/output.h"
 #include "cli/table/command.h"
-#include "cli/table/input.h"
 #include "cli/table/options.h"
+#include "cli/table/read/input.h"
 #include "cli/table/write_csv.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "protocol/backdated.h"
-#include "protocol/corrections.h"
-#include "protocol/json_members.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/event_time/corrections.h"
+#include "protocol/text/json_members.h"
 
 struct exporter {
     struct cli_common common;

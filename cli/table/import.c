@@ -9,10 +9,10 @@
 #include "cli/table/command.h"
 #include "cli/table/convert.h"
 #include "cli/table/cut_row.h"
-#include "cli/table/input.h"
 #include "cli/table/keys.h"
 #include "cli/table/layout_options.h"
 #include "cli/table/overlap.h"
+#include "cli/table/read/input.h"
 #include "cli/table/spool.h"
 #include "core/base/clock.h"
 

@@ -6,7 +6,7 @@
 
 #include "cli/common/http.h"
 #include "cli/table/readings.h"
-#include "protocol/json_members.h"
+#include "protocol/text/json_members.h"
 
 struct import_key {
     UT_hash_handle hh;

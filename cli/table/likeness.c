@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-#include "cli/table/column_type.h"
+#include "cli/table/read/column_type.h"
 #include "cli/table/readings.h"
-#include "protocol/json_members.h"
+#include "protocol/text/json_members.h"
 
 /* The cell's text and a zero byte follow it. */
 struct __attribute__((packed)) saved_cell {

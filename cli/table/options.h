@@ -2,7 +2,7 @@
 #ifndef CLI_TABLE_OPTIONS_H
 #define CLI_TABLE_OPTIONS_H
 
-#include "cli/table/table.h"
+#include "cli/table/read/table.h"
 
 /* The position of `text` among `choices`, such as "csv, jsonl", counting from 1. */
 unsigned table_option_choice(const struct argp_state *state, const char *option, const char *text, const char *choices);

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "cli/common/http.h"
-#include "protocol/json_members.h"
+#include "protocol/text/json_members.h"
 
 /* A delete, and a value that is too large or corrupt, count as empty. */
 static void take_line(struct readings *self, struct json_text line, struct bytes *scratch)

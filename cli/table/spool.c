@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "cli/table/input.h"
+#include "cli/table/read/input.h"
 
 #define BODY_BYTES 900000U     /* below the default limit of common proxies */
 #define TIED_BYTES (16U << 20) /* equal records with one event time all count only within one request */

@@ -2,7 +2,7 @@
 #ifndef CLI_TABLE_WRITE_CSV_H
 #define CLI_TABLE_WRITE_CSV_H
 
-#include "cli/table/table.h"
+#include "cli/table/read/table.h"
 
 struct csv_style {
     char delimiter, decimal_mark;

@@ -5,10 +5,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/common/hangup.h"
 #include "cli/common/http.h"
+#include "cli/common/service/hangup.h"
 #include "cli/up/up.h"
-#include "core/base/files.h"
+#include "core/base/system/files.h"
 
 static bool uses_tls(const struct up *self)
 {

@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "cli/common/hangup.h"
+#include "cli/common/service/hangup.h"
 #include "cli/up/up.h"
 #include "core/base/clock.h"
 #include "core/base/log/log.h"

@@ -14,7 +14,7 @@
 
 #include "cli/up/up.h"
 #include "core/base/crc.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define SHM_NAME_MAX 100 /* of the fabric's addresses on one host */
 

@@ -10,7 +10,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "cli/common/hangup.h"
+#include "cli/common/service/hangup.h"
 #include "cli/up/up.h"
 #include "core/base/clock.h"
 #include "core/base/log/log.h"

@@ -13,8 +13,8 @@
 #include "cli/site/child.h"
 #include "cli/site/command.h"
 #include "core/base/clock.h"
-#include "core/base/files.h"
 #include "core/base/log/log.h"
+#include "core/base/system/files.h"
 
 #define RESTART_NS      NS_PER_S
 #define RESTART_SLOW_NS (30 * NS_PER_S) /* after a faulty file */

@@ -6,8 +6,8 @@
 
 #include "client/control__.h"
 #include "client/grants__.h"
-#include "protocol/hex.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
+#include "protocol/text/hex.h"
 
 #define NODES_MAX 64
 

@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "api/sluice_large.h"
-#include "protocol/lambda/model_trial.h"
+#include "protocol/lambda/files/model_trial.h"
 
 /* Judges a list of {"kind", "name", "value"} without applying it. The caller has checked their form and authorized
  * them, except for the ownership of lambdas. */

@@ -16,12 +16,12 @@
 #include "client/objects/objects__.h"
 #include "core/base/text.h"
 #include "protocol/close_prefix.h"
-#include "protocol/duration.h"
 #include "protocol/map/pool_options.h"
 #include "protocol/map/pool_patch.h"
 #include "protocol/map/shared_pools.h"
 #include "protocol/map/timing.h"
 #include "protocol/retained.h"
+#include "protocol/text/duration.h"
 
 struct pool_job {
     struct job job;

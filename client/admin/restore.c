@@ -10,10 +10,10 @@
 #include "client/objects/objects__.h"
 #include "core/base/crc.h"
 #include "core/base/text.h"
+#include "protocol/backup/restored_losses.h"
+#include "protocol/backup/restored_order.h"
 #include "protocol/lambda/restored.h"
 #include "protocol/lambda/result_origin.h"
-#include "protocol/restored_losses.h"
-#include "protocol/restored_order.h"
 #include "protocol/retained.h"
 #include "protocol/stored_type.h"
 

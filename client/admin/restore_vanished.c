@@ -5,8 +5,8 @@
 
 #include "client/admin/retained.h"
 #include "client/control__.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/map/shared_pools.h"
-#include "protocol/restored_losses.h"
 #include "protocol/retained.h"
 
 struct vanished_job {

@@ -15,7 +15,7 @@
 
 /* As sluice_backup_range, or with `incremental` as sluice_range. It also has the versions that only holds keep, and
  * sets the two flags above. With `tags_from` 1, each object has its origin tag and its order in `epoch`, and with
- * ORDER_WITHOUT_TAGS only the order; see protocol/restored_order.h. RANGE_WITH_ORIGINS does more than 1. */
+ * ORDER_WITHOUT_TAGS only the order; see protocol/backup/restored_order.h. RANGE_WITH_ORIGINS does more than 1. */
 void sluice__site_range(struct sluice_client *client, const struct sluice_range *request, bool incremental,
                         uint64_t tags_from, sluice_done done, void *arg);
 /* As sluice_backup_range, but the gap of a shared pool, even of a removed one, has that pool's name. */

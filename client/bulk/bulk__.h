@@ -4,9 +4,9 @@
 
 #include "client/bulk/refusals.h"
 #include "client/objects/write__.h"
-#include "protocol/backdated.h"
 #include "protocol/bulk.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/event_time/corrections.h"
 
 #define BULK_BATCH_MAX 256U /* records in one command */
 #define BULK_READERS   16U

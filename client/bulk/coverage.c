@@ -1,4 +1,4 @@
-/* Gives each backdated record its coverage: see protocol/backdated.h.
+/* Gives each backdated record its coverage: see protocol/event_time/backdated.h.
  *
  * The coverage ends at the next reading that retention will remove first: a stored one, or a record that is sent
  * earlier. One pass back through the event times merges the records with the key's history. */

@@ -4,8 +4,8 @@
 #include <sys/param.h>
 
 #include "client/bulk/bulk__.h"
-#include "protocol/fnv.h"
 #include "protocol/map/shared_pools.h"
+#include "protocol/text/fnv.h"
 
 static const char too_many_ties[] =
     "a bulk write gives a key at most 1024 versions with the same event time; use more precise times, or more keys";

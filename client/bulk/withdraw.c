@@ -12,7 +12,7 @@
 
 #include "api/sluice_series.h"
 #include "client/bulk/bulk__.h"
-#include "client/lambda/replacing.h"
+#include "client/lambda/backfill/replacing.h"
 
 #define ATTEMPTS_MAX    32U /* each may leave a spare */
 #define LARGE_ATTEMPTS  8U  /* one with a large spare counts as so many */

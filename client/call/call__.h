@@ -5,7 +5,7 @@
 #include "client/call/admission.h"
 #include "client/call/outcome.h"
 #include "client/client__.h"
-#include "client/lambda/pipeline.h"
+#include "client/lambda/runs/pipeline.h"
 
 /* A version that a call's pipeline has written. It owns what `object` points to. */
 struct call_result {

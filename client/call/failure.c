@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "client/call/call__.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
 
 #define DETAIL_BYTES 4096U /* room for a key and a traceback */
 

@@ -8,9 +8,9 @@
 #include "api/sluice_labels.h"
 #include "core/base/clock.h"
 #include "core/base/pattern.h"
-#include "protocol/lambda/graph.h"
+#include "protocol/lambda/graph/graph.h"
 #include "protocol/lambda/listed.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
 
 /* One version of a lambda that can write. */
 struct stage {

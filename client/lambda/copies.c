@@ -2,7 +2,7 @@
 
 #include "client/lambda/copies__.h"
 #include "client/objects/objects__.h"
-#include "protocol/lambda/kept_files.h"
+#include "protocol/lambda/files/kept_files.h"
 
 bool copies__needed(const struct map *map)
 {

@@ -1,4 +1,4 @@
-/* Makes and deletes the copies of lambdas' files outside an upload; see protocol/lambda/kept_files.h. */
+/* Makes and deletes the copies of lambdas' files outside an upload; see protocol/lambda/files/kept_files.h. */
 #ifndef CLIENT_LAMBDA_COPIES___H
 #define CLIENT_LAMBDA_COPIES___H
 

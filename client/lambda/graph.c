@@ -8,10 +8,10 @@
 #include "client/lambda/graph_check.h"
 #include "client/lambda/lambda__.h"
 #include "client/lambda/triggers__.h"
-#include "protocol/lambda/graph.h"
-#include "protocol/lambda/graph_time.h"
-#include "protocol/lambda/lambda_pins.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
+#include "protocol/lambda/graph/graph.h"
+#include "protocol/lambda/graph/graph_time.h"
+#include "protocol/lambda/graph/stages.h"
 
 #define SETTLE_NS       (2 * NS_PER_S) /* so long an answer waits until the nodes have loaded the stages */
 #define SETTLE_EVERY_NS (50 * NS_PER_MS)

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "protocol/lambda/graph.h"
+#include "protocol/lambda/graph/graph.h"
 
 /* Zero-initialize it. A function that returns false has set `error`. */
 struct graph_check {

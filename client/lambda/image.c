@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/lambda/lambda__.h"
-#include "protocol/lambda/kept_files.h"
+#include "protocol/lambda/files/kept_files.h"
 
 static bool request(struct image *self);
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/control__.h"
-#include "protocol/lambda/signature.h"
+#include "protocol/lambda/files/signature.h"
 
 struct key_job {
     struct job job;

@@ -10,26 +10,26 @@
 #include <sys/param.h>
 
 #include "client/grants__.h"
+#include "client/lambda/backfill/outdated.h"
 #include "client/lambda/lambda_inherit__.h"
 #include "client/lambda/lambda_job__.h"
 #include "client/lambda/lambda_object__.h"
 #include "client/lambda/lambda_settings__.h"
 #include "client/lambda/lambda_status__.h"
-#include "client/lambda/outdated.h"
 #include "client/lambda/triggers__.h"
 #include "client/objects/objects__.h"
-#include "protocol/hex.h"
-#include "protocol/lambda/backfill.h"
+#include "protocol/lambda/backfill/backfill.h"
 #include "protocol/lambda/batches.h"
-#include "protocol/lambda/bundle.h"
-#include "protocol/lambda/conventions.h"
 #include "protocol/lambda/deletes.h"
-#include "protocol/lambda/kept_files.h"
+#include "protocol/lambda/files/bundle.h"
+#include "protocol/lambda/files/kept_files.h"
+#include "protocol/lambda/graph/stages.h"
 #include "protocol/lambda/listed.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/options/conventions.h"
 #include "protocol/lambda/timer_head.h"
 #include "protocol/map/rename.h"
 #include "protocol/map/takeover.h"
+#include "protocol/text/hex.h"
 
 #define SETTLE_NS (2 * NS_PER_S) /* so long an upload waits until the nodes have loaded it */
 #define PARKED_MS 2000u          /* so long a status waits for what is parked */

@@ -5,7 +5,7 @@
 #include "client/grants__.h"
 #include "client/lambda/lambda_job__.h"
 #include "client/lambda/triggers__.h"
-#include "protocol/lambda/kept_files.h"
+#include "protocol/lambda/files/kept_files.h"
 #include "protocol/map/takeover.h"
 
 #define STOP_WAIT_NS (5 * NS_PER_S)

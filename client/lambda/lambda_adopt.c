@@ -5,9 +5,9 @@
 #include "client/admin/deploy.h"
 #include "client/grants__.h"
 #include "client/lambda/lambda_settings__.h"
-#include "protocol/bom.h"
 #include "protocol/lambda/deletes.h"
 #include "protocol/map/rename.h"
+#include "protocol/text/bom.h"
 
 static void fetched(struct image *image, const struct reply *failed, struct sluice_value *file, size_t size)
 {

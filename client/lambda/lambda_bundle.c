@@ -5,7 +5,7 @@
 
 #include "client/client.h"
 #include "client/control__.h"
-#include "protocol/lambda/bundle.h"
+#include "protocol/lambda/files/bundle.h"
 
 static bool add_defaults(const struct bundle *bundle, json_t *manifest)
 {

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/grants__.h"
-#include "protocol/lambda/placement.h"
+#include "protocol/lambda/options/placement.h"
 #include "protocol/map/rename.h"
 
 static bool is_setting(const char *name)

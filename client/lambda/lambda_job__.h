@@ -4,10 +4,10 @@
 
 #include <jansson.h>
 
+#include "client/lambda/backfill/pinning__.h"
 #include "client/lambda/copies__.h"
 #include "client/lambda/lambda__.h"
-#include "client/lambda/pinning__.h"
-#include "protocol/lambda/signature.h"
+#include "protocol/lambda/files/signature.h"
 
 struct lambda_job {
     struct job job;

@@ -7,11 +7,11 @@
 #include "client/lambda/lambda_inherit__.h"
 #include "client/lambda/lambda_job__.h"
 #include "core/base/timestamp.h"
-#include "protocol/bom.h"
-#include "protocol/lambda/backfill.h"
-#include "protocol/lambda/bundle.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/backfill/backfill.h"
+#include "protocol/lambda/files/bundle.h"
+#include "protocol/lambda/graph/stages.h"
 #include "protocol/map/rename.h"
+#include "protocol/text/bom.h"
 
 static bool take_text(struct lambda_job *self, const json_t *manifest, const char *name, const char *otherwise,
                       char *out, size_t size)

@@ -12,9 +12,9 @@
 #include <strings.h>
 
 #include "client/client__.h"
-#include "protocol/bom.h"
-#include "protocol/hex.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
+#include "protocol/text/bom.h"
+#include "protocol/text/hex.h"
 
 #define SHA256_DIGITS 64u
 

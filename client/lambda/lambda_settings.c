@@ -2,8 +2,8 @@
 
 #include "client/lambda/lambda_inherit__.h"
 #include "client/lambda/lambda_settings__.h"
-#include "protocol/lambda/backfill.h"
-#include "protocol/lambda/placement.h"
+#include "protocol/lambda/backfill/backfill.h"
+#include "protocol/lambda/options/placement.h"
 
 const struct map_lambda *lambda_job__replaced(const struct lambda_job *self)
 {

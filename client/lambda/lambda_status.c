@@ -5,9 +5,9 @@
 
 #include "client/lambda/lambda__.h"
 #include "client/lambda/lambda_status__.h"
-#include "protocol/lambda/health.h"
-#include "protocol/lambda/permissions.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/health.h"
+#include "protocol/lambda/graph/stages.h"
+#include "protocol/lambda/options/permissions.h"
 #include "protocol/map/rename.h"
 
 const void *lambda__entry(const struct gather_node *node, const char *name)

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "client/grants__.h"
+#include "client/lambda/backfill/outdated.h"
+#include "client/lambda/backfill/pinning__.h"
 #include "client/lambda/lambda__.h"
-#include "client/lambda/outdated.h"
-#include "client/lambda/pinning__.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/parked_retry.h"

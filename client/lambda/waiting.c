@@ -5,7 +5,7 @@
 
 #include "client/control__.h"
 #include "client/lambda/lambda__.h"
-#include "client/lambda/runs__.h"
+#include "client/lambda/runs/runs__.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/restored.h"
 

@@ -9,8 +9,8 @@
 
 #include "client/admin/retained.h"
 #include "client/large/large__.h"
-#include "core/base/activity.h"
 #include "core/base/log/log.h"
+#include "core/base/metrics/activity.h"
 
 #define PAGE_RECORDS  32u
 #define BATCH_CHUNKS  64u

@@ -14,7 +14,7 @@ void large_collector_start(struct large_collector *self, struct sluice_client *c
 /* Any thread. While the disk is full, the chunks of a removed version are kept for ten seconds at most. Backups keep
  * theirs unless `puts_blocked`. */
 void large_collector_hurry(struct large_collector *self, bool hurried, bool puts_blocked);
-/* Any thread; see core/base/activity.h. */
+/* Any thread; see core/base/metrics/activity.h. */
 void large_collector_sample(const struct large_collector *self, struct activities *out);
 /* After the client has been closed. NULL is ignored. */
 void large_collector_destroy(struct large_collector *self);

@@ -6,9 +6,9 @@
 #include "client/large/large__.h"
 #include "client/objects/objects__.h"
 #include "client/objects/reads.h"
-#include "protocol/backdated.h"
-#include "protocol/progress.h"
-#include "protocol/restored_order.h"
+#include "protocol/backup/restored_order.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/event_time/progress.h"
 #include "protocol/stored_type.h"
 
 /* --- One version --- */

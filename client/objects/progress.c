@@ -8,9 +8,9 @@
 #include <sys/param.h>
 
 #include "client/control__.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/event_time/progress.h"
+#include "protocol/lambda/options/permissions.h"
 #include "protocol/map/timing.h"
-#include "protocol/progress.h"
 
 /* One timing, copied because the map may change. */
 struct part {

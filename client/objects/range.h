@@ -2,7 +2,7 @@
 #define CLIENT_RANGE_H
 
 #include "api/sluice.h"
-#include "protocol/range_filter.h"
+#include "protocol/query/range_filter.h"
 
 /* sluice_range for the gateway, with a filter that every page must repeat. */
 void sluice__range_where(struct sluice_client *client, const struct sluice_range *request,

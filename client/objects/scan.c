@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "client/objects/objects__.h"
+#include "protocol/backup/restored_order.h"
+#include "protocol/event_time/progress.h"
 #include "protocol/lambda/result_origin.h"
-#include "protocol/list_progress.h"
-#include "protocol/progress.h"
-#include "protocol/restored_order.h"
+#include "protocol/query/list_progress.h"
 
 #define SKIP_ROUNDS 4u /* after which a node reports its progress, if that extends the deadline */
 

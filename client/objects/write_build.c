@@ -5,11 +5,11 @@
 #include "client/objects/write__.h"
 #include "core/base/crc.h"
 #include "core/base/memory/shared.h"
-#include "protocol/backdated.h"
 #include "protocol/bulk.h"
+#include "protocol/event_time/backdated.h"
 #include "protocol/stored_type.h"
 
-/* Only a bulk write, a mirror and a backfill may set the labels of protocol/backdated.h. */
+/* Only a bulk write, a mirror and a backfill may set the labels of protocol/event_time/backdated.h. */
 static bool keeps_marks(const struct sluice_operation *operation)
 {
     const struct wire_operation head = {.if_version = operation->if_version};

@@ -12,7 +12,7 @@
 #include "client/watch/watch__.h"
 #include "core/base/panic.h"
 #include "core/base/timestamp.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
 #include "protocol/stored_type.h"
 
 #define PROGRESS_MS_DEFAULT  1000u

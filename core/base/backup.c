@@ -1,5 +1,5 @@
 #include "core/base/backup.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #include <string.h>
 

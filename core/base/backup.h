@@ -65,7 +65,7 @@ _Static_assert(sizeof(struct backup_block) == 64 && offsetof(struct backup_block
 #define BACKUP_LABELED 16u  /* labels stand before the value: their size in 16 bits, then their text */
 #define BACKUP_HELD    32u  /* only a hold needs it; a later version of its key follows */
 #define BACKUP_DELAYED 64u  /* with LATE: only because its pipeline lagged, so windows include it */
-#define BACKUP_TAGGED  128u /* it has 8 bytes with its origin tag and order; see protocol/restored_order.h */
+#define BACKUP_TAGGED  128u /* it has 8 bytes with its origin tag and order; see protocol/backup/restored_order.h */
 
 /* Followed by key, content type, trace context, origin tag, labels, value, then zeroes up to a multiple of 8. */
 struct backup_record {

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "protocol/fnv.h"
+#include "protocol/text/fnv.h"
 
 #define PROBES_MAX   16U
 #define SCORE_DIGITS 14U /* more take the slow conversion */

@@ -4,7 +4,7 @@
 #include <iconv.h>
 #include <string.h>
 
-#include "protocol/bom.h"
+#include "protocol/text/bom.h"
 
 static const char not_text[] = "the file is binary, or in an unknown encoding; save it as UTF-8 text";
 

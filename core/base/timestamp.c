@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "core/base/clock.h"
-#include "protocol/time_unit.h"
+#include "protocol/text/time_unit.h"
 
 #define DAY_S  86400
 #define BLANKS " \t\r\n"

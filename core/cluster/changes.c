@@ -6,14 +6,14 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/cluster/backfills__.h"
 #include "core/cluster/balance/balance__.h"
 #include "core/cluster/changes__.h"
 #include "core/cluster/cluster.h"
 #include "core/cluster/healing/healing__.h"
+#include "core/cluster/lambda/backfills__.h"
 #include "core/cluster/quotas__.h"
 #include "core/cluster/shared_pools__.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 #include "protocol/map/mirror.h"
 #include "protocol/map/pool_patch.h"
 #include "protocol/map/preview.h"

@@ -1,7 +1,7 @@
 /* The cluster level in the map, and everything that a rising level changes there. This runs when a log is replayed, so
  * the effects of a released level must never change. */
 #include "core/cluster/changes__.h"
-#include "protocol/lambda/conventions.h"
+#include "protocol/lambda/options/conventions.h"
 
 /* Earlier releases founded a cluster at level 1, so one that comes from there is new. An upgraded cluster keeps the
  * behavior that it had. */

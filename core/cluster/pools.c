@@ -15,7 +15,7 @@
 #include "protocol/map/pool_options.h"
 #include "protocol/map/pool_patch.h"
 #include "protocol/map/timing.h"
-#include "protocol/time_unit.h"
+#include "protocol/text/time_unit.h"
 
 enum sluice_status change__add_shards(struct map *map, struct map_pool *pool, size_t pool_index, size_t count)
 {

@@ -4,8 +4,8 @@
 
 #include "core/base/clock.h"
 #include "core/cluster/changes__.h"
-#include "protocol/duration.h"
-#include "protocol/size.h"
+#include "protocol/text/duration.h"
+#include "protocol/text/size.h"
 
 #define HOLD_NAME_BYTES_MAX 64u
 #define TTL_NS_MIN          (100 * NS_PER_MS)

@@ -1,8 +1,8 @@
-/* Samples of the lambdas' background work; see core/base/activity.h. */
+/* Samples of the lambdas' background work; see core/base/metrics/activity.h. */
 #ifndef LAMBDA_ACTIVITIES_H
 #define LAMBDA_ACTIVITIES_H
 
-#include "core/base/activity.h"
+#include "core/base/metrics/activity.h"
 
 struct lambda_host;
 

@@ -8,7 +8,7 @@
 #include "core/base/crc.h"
 #include "core/lambda/delivery/feed__.h"
 #include "core/lambda/fan_ins.h"
-#include "protocol/lambda/graph.h"
+#include "protocol/lambda/graph/graph.h"
 
 void lambda__arrivals_free(struct lambda__slot *slot)
 {

@@ -7,7 +7,7 @@
 #include <sys/param.h>
 
 #include "core/lambda/lambda__.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 
 #define BIT(vertex) (UINT64_C(1) << (vertex))
 

@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/base/cgroup.h"
 #include "core/base/log/log.h"
+#include "core/base/system/cgroup.h"
 #include "core/lambda/load/load__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/crash__.h"

@@ -20,12 +20,12 @@
 #include "core/base/memory/buf.h"
 #include "core/base/pattern.h"
 #include "core/versions/versions.h"
-#include "protocol/lambda/device.h"
+#include "protocol/lambda/files/signature.h"
+#include "protocol/lambda/files/wheels.h"
+#include "protocol/lambda/options/device.h"
 #include "protocol/lambda/run.h"
 #include "protocol/lambda/run_load.h"
 #include "protocol/lambda/run_request.h"
-#include "protocol/lambda/signature.h"
-#include "protocol/lambda/wheels.h"
 #include "protocol/map/map.h"
 
 #define LAMBDA_NAME_BYTES_MAX  MAP_LAMBDA_NAME_BYTES_MAX
@@ -136,7 +136,7 @@ struct lambda_writer {
     struct lambda_object timer;             /* the record of the timer that it handled, or all zero */
 };
 
-/* As struct pipeline_progress in client/lambda/pipeline.h. */
+/* As struct pipeline_progress in client/lambda/runs/pipeline.h. */
 struct lambda_progress {
     uint64_t identity, oldest, now, outputs_epoch;
     bool stopped, timed, backfills;
@@ -210,13 +210,13 @@ struct lambda_env {
     enum sluice_status (*progress)(void *arg, const struct lambda_call *call, const char *name,
                                    struct lambda_progress *out);
     /* All four NULL: only the clock makes event times final. See client/objects/progress.h and
-     * protocol/lambda/stages.h. */
+     * protocol/lambda/graph/stages.h. */
     enum sluice_status (*timing)(void *arg, const char *key, struct lambda_timing *out);
     enum sluice_status (*watermark)(void *arg, const struct lambda_call *call, const char *pool, uint64_t wanted,
                                     struct lambda_watermark *out);
     enum sluice_status (*report_progress)(void *arg, const struct lambda_call *call, const char *source,
                                           uint64_t until_ns);
-    /* `facts` has the members of a STAGES_CHANGE; see protocol/lambda/stages.h. */
+    /* `facts` has the members of a STAGES_CHANGE; see protocol/lambda/graph/stages.h. */
     enum sluice_status (*note_stage)(void *arg, const struct lambda_call *call, const char *name, uint64_t identity,
                                      struct json_t *facts);
     /* Of the key's pool; 0: it has none. */

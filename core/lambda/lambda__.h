@@ -25,8 +25,8 @@
 #include "core/lambda/slots/lanes__.h"
 #include "core/lambda/slots/warmth__.h"
 #include "protocol/lambda/author.h"
-#include "protocol/lambda/graph.h"
-#include "protocol/lambda/graph_time.h"
+#include "protocol/lambda/graph/graph.h"
+#include "protocol/lambda/graph/graph_time.h"
 
 #define LAMBDA__OVERDUE_MAX   2u               /* runs past their deadline before a lambda is given no more threads */
 #define LAMBDA__EXTRA_IDLE_NS (5 * NS_PER_S)   /* an additional thread leaves after so long without work */
@@ -97,7 +97,7 @@ struct lambda {
     enum lambda_placement placement;
     enum lambda__order order;
     struct lambda_options options;
-    struct json_t *permissions;  /* see protocol/lambda/permissions.h; NULL: unrestricted */
+    struct json_t *permissions;  /* see protocol/lambda/options/permissions.h; NULL: unrestricted */
     struct lambda_limits limits; /* in effect on this node */
     uint64_t identity;           /* under which its state is filed */
     uint64_t from_ns;            /* as in struct map_lambda */

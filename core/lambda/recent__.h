@@ -1,5 +1,5 @@
 /* What a lambda has done on this node in the last half minute, and what its events wait for now.
- * protocol/lambda/health.c draws the conclusions. All functions need host->lock. */
+ * protocol/lambda/graph/health.c draws the conclusions. All functions need host->lock. */
 #ifndef LAMBDA_RECENT_INTERNAL_H
 #define LAMBDA_RECENT_INTERNAL_H
 

@@ -9,7 +9,7 @@
 #include "core/base/crc.h"
 #include "core/base/panic.h"
 #include "core/rdma/fabric__provider.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define CRC_BYTES_HELLO offsetof(struct fabric__hello, crc)
 

@@ -1,8 +1,8 @@
-/* Samples of the replicas' background work; see core/base/activity.h. */
+/* Samples of the replicas' background work; see core/base/metrics/activity.h. */
 #ifndef SHARD_ACTIVITIES_H
 #define SHARD_ACTIVITIES_H
 
-#include "core/base/activity.h"
+#include "core/base/metrics/activity.h"
 #include "core/shard/host.h"
 
 /* Retention, expiry, catch-up and repair. */

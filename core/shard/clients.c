@@ -10,10 +10,10 @@
 #include "core/shard/write/lateness.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
+#include "protocol/event_time/progress.h"
 #include "protocol/lambda/call.h"
-#include "protocol/lambda/model_trial.h"
+#include "protocol/lambda/files/model_trial.h"
 #include "protocol/map/quota.h"
-#include "protocol/progress.h"
 
 static void serve_outbox(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
 {

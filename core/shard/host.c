@@ -8,7 +8,7 @@
 #include "core/shard/members.h"
 #include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
-#include "core/shard/read/unfinished.h"
+#include "core/shard/read/watch/unfinished.h"
 #include "core/shard/replication/replication__.h"
 #include "core/shard/retention/retention__.h"
 #include "core/shard/scrub/scrub.h"

@@ -4,8 +4,8 @@
 
 #include "api/filter.h"
 #include "core/base/clock.h"
-#include "core/base/drain.h"
 #include "core/base/log/log.h"
+#include "core/base/metrics/drain.h"
 #include "core/base/panic.h"
 #include "core/base/pattern_index.h"
 #include "core/base/random.h"

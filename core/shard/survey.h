@@ -2,7 +2,7 @@
 #ifndef SHARD_SURVEY_H
 #define SHARD_SURVEY_H
 
-#include "core/base/latency.h"
+#include "core/base/metrics/latency.h"
 #include "core/shard/host.h"
 
 struct survey_counters {

@@ -11,7 +11,7 @@
 #include "core/base/text.h"
 #include "core/versions/delta.h"
 #include "core/versions/memory.h"
-#include "protocol/json_parse.h"
+#include "protocol/text/json_parse.h"
 
 struct member {
     uint32_t name, name_end; /* with the quotation marks */

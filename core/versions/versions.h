@@ -210,8 +210,8 @@ struct versions_retention {
     uint64_t ahead; /* no version without a class had an object time later than its platform time by more */
 };
 /* A purged_time that no tombstone has. It says that the first rule only closes the gaps of a restored cut, and so
- * spares the readings that the cut has carried (protocol/restored_order.h). It ends when a policy's rule replaces that
- * one. */
+ * spares the readings that the cut has carried (protocol/backup/restored_order.h). It ends when a policy's rule
+ * replaces that one. */
 #define VERSIONS_SPARES_READINGS 2u
 /* A read by object time is GONE where a dropped version of the key may have been the answer, so it needs a bound on the
  * object times that were dropped. A version whose object time leads its platform time by less than 2^(c + 1) ns, and

@@ -14,7 +14,7 @@ $(call stamp,$(out)/gen/console/table,$(console_table))
 
 $(out)/gen/console/licenses.txt: $(wildcard $(console_packages:%=/usr/share/doc/%/copyright))
 	$(Q)tail -v -n +1 $(console_packages:%=/usr/share/doc/%/copyright) >$@
-$(out)/gen/console/lambda-options.js: protocol/lambda/lambda_option_list.h
+$(out)/gen/console/lambda-options.js: protocol/lambda/options/lambda_option_list.h
 	$(Q)echo 'export default [LAMBDA_OPTIONS(NAME, NAME, NONE)];' | $(CC) -E -P -imacros $< '-DNAME(name, ...)=#name,' '-DNONE(...)=' -x c - >$@
 $(out)/gen/console/files.c: scripts/embed-console $(addprefix $(out)/gen/console/,table licenses.txt lambda-options.js) $(wildcard $(console_files))
 	$(call say,EMBED,$@)scripts/embed-console $(console_table) >$@

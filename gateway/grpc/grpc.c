@@ -6,8 +6,8 @@
 
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
+#include "core/base/metrics/prometheus.h"
 #include "core/base/panic.h"
-#include "core/base/prometheus.h"
 #include "gateway/grpc/grpc.h"
 #include "gateway/grpc/grpc__core.h"
 #include "gateway/grpc/grpc_accept.h"

@@ -16,7 +16,7 @@
 #include "api/sluice.h"
 #include "core/base/memory/buf.h"
 #include "gateway/service/auth/auth.h"
-#include "gateway/service/data.h"
+#include "gateway/service/data/data.h"
 #include "gateway/text/emit.h"
 
 /* Of a request besides its value: names, types, conditions. */

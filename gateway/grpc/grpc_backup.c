@@ -10,8 +10,8 @@
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/backup/archive.h"
 #include "gateway/service/backup/restore_gate.h"
-#include "protocol/json_scan.h"
-#include "protocol/restored_losses.h"
+#include "protocol/backup/restored_losses.h"
+#include "protocol/text/json_scan.h"
 #include "protocol/wire.h"
 
 #define PART_BYTES ((size_t)1 << 20) /* clients take messages of 4 MiB unless they say otherwise */

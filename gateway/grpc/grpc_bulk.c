@@ -2,7 +2,7 @@
 
 #include "gateway/grpc/convert.h"
 #include "gateway/grpc/labels.h"
-#include "gateway/service/bulk.h"
+#include "gateway/service/data/bulk.h"
 #include "gateway/service/times.h"
 #include "gateway/text/media.h"
 

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "core/base/metrics/prometheus.h"
 #include "core/base/panic.h"
-#include "core/base/prometheus.h"
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/times.h"

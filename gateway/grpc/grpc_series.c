@@ -5,7 +5,7 @@
 
 #include "api/proto/sluice.pb-c.h"
 #include "gateway/grpc/protowire.h"
-#include "gateway/service/series.h"
+#include "gateway/service/data/series.h"
 #include "gateway/service/times.h"
 #include "gateway/text/calendar.h"
 #include "protocol/series/series.h"

@@ -7,7 +7,7 @@
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/labels.h"
 #include "gateway/grpc/protowire.h"
-#include "gateway/service/invoke.h"
+#include "gateway/service/data/invoke.h"
 #include "gateway/service/times.h"
 #include "gateway/text/media.h"
 

@@ -5,7 +5,7 @@
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/labels.h"
 #include "gateway/grpc/protowire.h"
-#include "gateway/service/watch.h"
+#include "gateway/service/data/watch.h"
 
 struct watch {
     struct watcher watcher; /* first, so that the watcher is the object */

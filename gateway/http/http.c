@@ -8,10 +8,10 @@
 #include <sys/epoll.h>
 
 #include "core/base/panic.h"
-#include "gateway/http/linger.h"
+#include "gateway/http/common/linger.h"
+#include "gateway/http/common/send_ring.h"
+#include "gateway/http/common/stream.h"
 #include "gateway/http/listener.h"
-#include "gateway/http/send_ring.h"
-#include "gateway/http/stream.h"
 
 static bool add_fd(struct http_server *self, int fd, void *mark)
 {

@@ -10,10 +10,10 @@
 #include <microhttpd.h>
 
 #include "core/base/clock.h"
+#include "gateway/http/common/read_ahead.h"
 #include "gateway/http/http.h"
-#include "gateway/http/read_ahead.h"
 #include "gateway/service/auth/auth.h"
-#include "gateway/service/data.h"
+#include "gateway/service/data/data.h"
 #include "gateway/service/metrics.h"
 #include "gateway/text/emit.h"
 #include "gateway/text/parse.h"

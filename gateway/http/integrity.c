@@ -1,6 +1,6 @@
 #include "gateway/http/integrity.h"
 
-#include "gateway/http/large.h"
+#include "gateway/http/handlers/large.h"
 
 struct field_pass {
     struct request *request;

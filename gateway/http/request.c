@@ -8,10 +8,10 @@
 #include "core/base/memory/shared.h"
 #include "core/base/panic.h"
 #include "core/base/text.h"
+#include "gateway/http/common/labels.h"
+#include "gateway/http/handlers/large.h"
 #include "gateway/http/influx/influx.h"
 #include "gateway/http/integrity.h"
-#include "gateway/http/labels.h"
-#include "gateway/http/large.h"
 #include "gateway/text/media.h"
 
 #define TICKET_PARAMETER "ticket="

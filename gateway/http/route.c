@@ -3,11 +3,11 @@
 #include <string.h>
 
 #include "core/base/panic.h"
-#include "gateway/http/bulk.h"
+#include "gateway/http/handlers/bulk.h"
+#include "gateway/http/handlers/invoke.h"
+#include "gateway/http/handlers/large.h"
+#include "gateway/http/handlers/series.h"
 #include "gateway/http/influx/influx.h"
-#include "gateway/http/invoke.h"
-#include "gateway/http/large.h"
-#include "gateway/http/series.h"
 
 const char *const route__methods[METHOD_OTHER] = {"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"};
 

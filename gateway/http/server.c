@@ -11,13 +11,13 @@
 #include "api/sluice_group.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
-#include "gateway/http/bulk.h"
+#include "gateway/http/common/linger.h"
+#include "gateway/http/common/send_ring.h"
+#include "gateway/http/handlers/bulk.h"
+#include "gateway/http/handlers/large.h"
 #include "gateway/http/influx/influx.h"
 #include "gateway/http/integrity.h"
-#include "gateway/http/large.h"
-#include "gateway/http/linger.h"
 #include "gateway/http/listener.h"
-#include "gateway/http/send_ring.h"
 #include "gateway/service/auth/certificate.h"
 
 #define CUT_LINES_MAX     100u

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "api/sluice_version.h"
-#include "core/base/files.h"
 #include "core/base/log/log.h"
 #include "core/base/log/log_capture.h"
+#include "core/base/system/files.h"
 #include "gateway/options.h"
 
 static const char doc[] =

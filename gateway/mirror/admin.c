@@ -3,7 +3,7 @@
 #include "core/base/pattern.h"
 #include "gateway/mirror/remote__.h"
 #include "gateway/mirror/sender__.h"
-#include "protocol/duration.h"
+#include "protocol/text/duration.h"
 
 #define UNDO_NS  (3 * NS_PER_S)
 #define CLOSE_NS (15 * NS_PER_S) /* closing an end takes several commits */

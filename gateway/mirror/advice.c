@@ -9,7 +9,7 @@
 
 #include "core/base/log/log.h"
 #include "gateway/mirror/mirror__.h"
-#include "protocol/backdated.h"
+#include "protocol/event_time/backdated.h"
 
 #define WARN_EVERY_NS (60 * NS_PER_S)
 

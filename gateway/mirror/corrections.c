@@ -7,7 +7,7 @@
 
 #include "client/objects/reads.h"
 #include "gateway/mirror/mirror__.h"
-#include "protocol/backdated.h"
+#include "protocol/event_time/backdated.h"
 
 static bool has(const struct sluice_object *object, const char *label)
 {

@@ -4,10 +4,10 @@
 
 #include <pthread.h>
 
-#include "client/lambda/outdated.h"
+#include "client/lambda/backfill/outdated.h"
 #include "gateway/mirror/local__.h"
 #include "gateway/mirror/page.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/corrections.h"
 
 #define HOLD_NS_DEFAULT    (NS_PER_S * 86400 * 7)
 #define HOLD_BYTES_DEFAULT (UINT64_C(10) << 30)

@@ -3,7 +3,7 @@
 #include <sys/param.h>
 
 #include "gateway/mirror/mirror__.h"
-#include "protocol/backdated.h"
+#include "protocol/event_time/backdated.h"
 
 /* Takes `owner`. */
 static void raise_low(struct search *self, const struct sluice_object *found, struct sluice_answer *owner)

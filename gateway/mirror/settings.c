@@ -3,7 +3,7 @@
 #include "core/base/text.h"
 #include "gateway/mirror/mirror__.h"
 #include "gateway/text/parse.h"
-#include "protocol/size.h"
+#include "protocol/text/size.h"
 
 #define DAY_NS            (86400 * NS_PER_S)
 #define SIZE_MAX_BYTES    (UINT64_C(1) << 53)

@@ -10,8 +10,8 @@
 #include "core/base/log/log.h"
 #include "core/base/text.h"
 #include "gateway/mirror/mirror__.h"
-#include "protocol/backdated.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/event_time/corrections.h"
 
 #define SCAN_NS         NS_PER_S /* a page ends after so long, however little has passed the filters */
 #define SCAN_FACTOR     4u       /* or after this multiple of the time until its first scan had ended */
@@ -345,7 +345,7 @@ static bool add_records(struct reader *self, const struct sluice_object *objects
     struct sluice_answer *answers[LOCAL_BATCH] = {NULL};
     const size_t asked = *count;
     bool good = true;
-    /* Without by_object_time, a restored store withholds its renumbered copies (protocol/restored_order.h). */
+    /* Without by_object_time, a restored store withholds its renumbered copies (protocol/backup/restored_order.h). */
     for (size_t i = 0; i < asked; i++)
         if (choices[i] == SEND && objects[i].size > 0)
             local__get(self->store, &objects[i],

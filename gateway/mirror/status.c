@@ -1,8 +1,8 @@
 /* The status of mirrors, as JSON and as metrics. */
 #include <sys/param.h>
 
-#include "core/base/activity.h"
-#include "core/base/prometheus.h"
+#include "core/base/metrics/activity.h"
+#include "core/base/metrics/prometheus.h"
 #include "gateway/mirror/mirror__.h"
 
 #define BEHIND_NS (10 * NS_PER_S)

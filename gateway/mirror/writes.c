@@ -2,7 +2,7 @@
 #include "api/sluice_large.h"
 #include "gateway/mirror/mirror__.h"
 #include "protocol/bulk.h"
-#include "protocol/progress.h"
+#include "protocol/event_time/progress.h"
 
 #define BUSY_PAUSE_MS 20u
 

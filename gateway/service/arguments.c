@@ -5,8 +5,8 @@
 #include "gateway/service/call.h"
 #include "gateway/service/times.h"
 #include "gateway/text/parse.h"
-#include "protocol/bom.h"
-#include "protocol/json_scan.h"
+#include "protocol/text/bom.h"
+#include "protocol/text/json_scan.h"
 
 #define NAME_BYTES_MAX    255u
 #define CONFIG_VALUES_MAX (1u << 19) /* all that a body of 1 MiB can have */

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/prometheus.h"
-#include "protocol/lambda/graph_time.h"
+#include "core/base/metrics/prometheus.h"
+#include "protocol/lambda/graph/graph_time.h"
 
 static const uint64_t bounds_ns[METRICS_BUCKET_COUNT] = {50000,     100000,     250000,     500000,     1000000,
                                                          2500000,   5000000,    10000000,   25000000,   100000000,

@@ -10,8 +10,8 @@
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/admin/quotas.h"
 #include "gateway/service/admin/scrub.h"
+#include "gateway/service/data/pipeline.h"
 #include "gateway/service/inputs/operations.h"
-#include "gateway/service/pipeline.h"
 
 #define NODE_MAX 63u
 

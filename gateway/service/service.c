@@ -4,7 +4,7 @@
 
 #include "api/sluice_group.h"
 #include "core/base/clock.h"
-#include "core/base/queue.h"
+#include "core/base/system/queue.h"
 #include "gateway/service/auth/audit.h"
 #include "gateway/service/pace.h"
 

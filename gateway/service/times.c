@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "api/sluice_time.h"
-#include "protocol/late.h"
+#include "protocol/event_time/late.h"
 
 #define WARNING_BYTES 512
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/base64.h"
+#include "protocol/text/base64.h"
 
 #define DATA_NAME       "\"data\""
 #define OPERATION_DEPTH 3 /* as in {"operations":[{ */

@@ -4,7 +4,7 @@
 #define GATEWAY_TEXT_BATCH_BODY_H
 
 #include "core/base/memory/buf.h"
-#include "protocol/json_scan.h"
+#include "protocol/text/json_scan.h"
 
 #define BATCH_BODY_OUTLINE_MAX (16u << 20) /* enough for the longest keys, types and labels, all escaped */
 

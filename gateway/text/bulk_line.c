@@ -5,7 +5,7 @@
 #include "gateway/text/batch_body.h"
 #include "gateway/text/labels.h"
 #include "gateway/text/parse.h"
-#include "protocol/json_members.h"
+#include "protocol/text/json_members.h"
 
 #define METADATA_BYTES_MAX 16384U /* more than the longest key or labels, all escaped */
 

@@ -4,7 +4,7 @@
 
 #include "core/base/timestamp.h"
 #include "gateway/text/media.h"
-#include "protocol/json_scan.h"
+#include "protocol/text/json_scan.h"
 
 struct bulk_line {
     struct sluice_operation put; /* points into the line, the storage and this struct */

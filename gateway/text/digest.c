@@ -7,7 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "protocol/base64.h"
+#include "protocol/text/base64.h"
 
 #define BASE64_BYTES BASE64_TEXT_BYTES(EVP_MAX_MD_SIZE)
 #define BLANKS       " \t"

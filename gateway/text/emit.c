@@ -5,7 +5,7 @@
 #include "core/base/clock.h"
 #include "gateway/text/labels.h"
 #include "gateway/text/media.h"
-#include "protocol/base64.h"
+#include "protocol/text/base64.h"
 
 _Static_assert(EMIT_TIME_BYTES == CLOCK_TEXT_BYTES, "the same text");
 

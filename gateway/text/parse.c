@@ -8,8 +8,8 @@
 #include <strings.h>
 
 #include "core/base/clock.h"
-#include "protocol/duration.h"
-#include "protocol/hex.h"
+#include "protocol/text/duration.h"
+#include "protocol/text/hex.h"
 
 bool parse_percent(const char *text, size_t size, char *out, size_t *out_size)
 {

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/versions/delta.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/query/query.h"

@@ -7,9 +7,9 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-#include "client/lambda/runs.h"
+#include "client/lambda/runs/runs.h"
 #include "core/base/clock.h"
-#include "core/base/queue.h"
+#include "core/base/system/queue.h"
 
 #define CALLS_MAX     4096u
 #define FULL_RETRY_US 100u

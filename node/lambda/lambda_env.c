@@ -9,7 +9,7 @@
 #include "client/client.h"
 #include "core/base/log/log.h"
 #include "node/lambda/lambda_reads.h"
-#include "protocol/lambda/kept_files.h"
+#include "protocol/lambda/files/kept_files.h"
 
 #define CRASHED_MS 3000u   /* for the map's change */
 #define SPREADS_US 200000u /* until all nodes have seen it, most likely */

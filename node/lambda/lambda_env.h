@@ -8,7 +8,7 @@
 #include "node/lambda/call_journal.h"
 #include "node/lambda/inner.h"
 #include "node/node__.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/corrections.h"
 
 #define PARKED_READS_MAX 8U
 
@@ -269,7 +269,7 @@ void lambda_calls__offering(const struct node__feed *feed, const struct version 
 /* The event will not reach the lambda. */
 void lambda_calls__missed(const struct node__feed *feed, const struct version *event, const struct run_origin *origin,
                           enum call_report_kind kind);
-/* Adds the cursors that client/lambda/pipeline.h describes to a lambda's status, and frees the old text. NULL: no
+/* Adds the cursors that client/lambda/runs/pipeline.h describes to a lambda's status, and frees the old text. NULL: no
  * memory. */
 char *lambda_calls__add_cursors(const struct node__lambdas *self, const char *name, char *text);
 void lambda_calls__serve(struct node__lambdas *self, struct fabric_link *link, const struct wire_header *header,

@@ -8,7 +8,7 @@
 #include "core/shard/reread.h"
 #include "node/lambda/lambda_env.h"
 #include "node/lambda/parked_retries.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
 #include "protocol/lambda/waiting.h"
 
 #define CALL_AGE_MAX_NS (120 * NS_PER_S) /* twice the longest timeout */

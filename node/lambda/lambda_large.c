@@ -7,7 +7,7 @@
 #include "client/large/collect.h"
 #include "core/base/crc.h"
 #include "node/lambda/lambda_env.h"
-#include "protocol/lambda/model_trial.h"
+#include "protocol/lambda/files/model_trial.h"
 
 #define KEEP_MS_DEFAULT 3600000u
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/admin/mirror.h"
-#include "client/lambda/pipeline.h"
+#include "client/lambda/runs/pipeline.h"
 #include "client/objects/progress.h"
 #include "node/lambda/lambda_env.h"
 #include "protocol/map/timing.h"

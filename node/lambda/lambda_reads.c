@@ -8,7 +8,7 @@
 
 #include "client/objects/series.h"
 #include "core/base/panic.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/corrections.h"
 
 #define PAGE_OBJECTS_MAX 1000u
 

@@ -7,8 +7,8 @@
 #include "core/lambda/resources/resources.h"
 #include "core/shard/feed_time.h"
 #include "node/lambda/lambda_env.h"
-#include "protocol/lambda/model_trial.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/files/model_trial.h"
+#include "protocol/lambda/options/permissions.h"
 
 /* ---- Uploads that are tried ---- */
 
@@ -237,7 +237,7 @@ void lambdas__request(struct node *node, struct fabric_link *link, const struct 
                                                 (lambda_backfill__may_grow(feed) || host_feed_reading(feed->source)));
         char *text = lambda_host_status(self->host, header->body_size == 0 ? NULL : name);
         if (text != NULL &&
-            header->body_size == strlen(name) + 1) /* a window or a join asks: see client/lambda/pipeline.c */
+            header->body_size == strlen(name) + 1) /* a window or a join asks: see client/lambda/runs/pipeline.c */
             text = with_closed_times(node->host, text, lambda_host_outputs_epoch(self->host, name));
         else if (text != NULL)
             text = lambda_calls__add_cursors(self, name, text);

@@ -1,5 +1,5 @@
-/* The wheels in the store (protocol/lambda/wheels.h), through the inner client: claiming, reading and collecting them.
- * Any thread but the reactor. Every node collects; the deletes are conditional, so they need no agreement. */
+/* The wheels in the store (protocol/lambda/files/wheels.h), through the inner client: claiming, reading and collecting
+ * them. Any thread but the reactor. Every node collects; the deletes are conditional, so they need no agreement. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "client/client.h"
 #include "core/base/log/log.h"
 #include "node/lambda/lambda_env.h"
-#include "protocol/lambda/bundle.h"
+#include "protocol/lambda/files/bundle.h"
 
 #define HASH_DIGITS 64
 #define NAME_AT     (sizeof(WHEELS_PREFIX) + HASH_DIGITS) /* in a key, behind the hash and its slash */

@@ -1,6 +1,6 @@
 /* What the lambda host writes through the inner client: commits, effects and cursors. No thread waits for them. The
  * client's thread starts all that are unsent in each round, and returns that round's responses together. */
-#include "client/lambda/runs.h"
+#include "client/lambda/runs/runs.h"
 #include "node/lambda/lambda_env.h"
 
 /* Without a ledger, shards remember an effect for 15 minutes. Only its feed knows that an older one is unsent. */

@@ -9,9 +9,9 @@
 #include "core/base/memory/shared.h"
 #include "core/lambda/patience.h"
 #include "core/shard/sync_times.h"
+#include "node/lambda/backfill/replacers.h"
 #include "node/lambda/lambda_env.h"
 #include "node/lambda/parked_retries.h"
-#include "node/lambda/replacers.h"
 
 #define LOADING_MAX_NS (600 * NS_PER_S)
 

@@ -11,11 +11,11 @@
 #include <unistd.h>
 
 #include "api/sluice_version.h"
-#include "core/base/files.h"
 #include "core/base/log/log.h"
 #include "core/base/log/log_capture.h"
 #include "core/base/log/log_faults.h"
 #include "core/base/options/reload.h"
+#include "core/base/system/files.h"
 #include "node/options.h"
 #include "node/preflight.h"
 

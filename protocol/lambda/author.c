@@ -1,6 +1,6 @@
 #include "protocol/lambda/author.h"
 
-#include "protocol/fnv.h"
+#include "protocol/text/fnv.h"
 
 struct wire_author author_of(const struct wire_command *command, const struct wire_operation *operation,
                              const struct run_place *place)

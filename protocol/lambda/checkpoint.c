@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 struct run_checkpoint run_checkpoint_read(const void *data, size_t size)
 {

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "protocol/hex.h"
 #include "protocol/lambda/run.h"
+#include "protocol/text/hex.h"
 
 #define MARKS_SHIFT 24
 #define PATCHES     1U

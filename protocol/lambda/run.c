@@ -1,8 +1,8 @@
 #include "protocol/lambda/run.h"
 
+#include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/call.h"
 #include "protocol/lambda/checkpoint.h"
-#include "protocol/lambda/precedence.h"
 
 static const char *checks_error(const struct wire_run *run)
 {

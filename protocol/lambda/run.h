@@ -8,7 +8,7 @@
 
 #include "protocol/bench.h"
 #include "protocol/lambda/evidence.h"
-#include "protocol/lambda/wheels.h"
+#include "protocol/lambda/files/wheels.h"
 #include "protocol/large.h"
 #include "protocol/map/mirror.h"
 #include "protocol/reference.h"

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "api/sluice_status.h"
-#include "protocol/lambda/lambda_options.h"
+#include "protocol/lambda/options/lambda_options.h"
 #include "protocol/map/labels.h"
 #include "protocol/map/map_history.h"
 #include "protocol/release.h"
@@ -158,7 +158,7 @@ struct map_background {
     uint64_t started_ns;     /* identifies it */
     bool cancelled;
     struct json_t *pins; /* see lambda_pins.h; NULL: none */
-    struct map_replace { /* see protocol/lambda/replace.h */
+    struct map_replace { /* see protocol/lambda/backfill/replace.h */
         enum { REPLACE_NONE, REPLACE_WAITING, REPLACE_CLEARED, REPLACE_RUNNING, REPLACE_DONE } phase;
         uint64_t from_ns, to_ns; /* event times, both included */
         uint64_t pins_until_ns;  /* its pins are an earlier backfill's, for origins up to here; 0: its own */

@@ -2,14 +2,14 @@
 #include <jansson.h>
 #include <stdio.h>
 
-#include "protocol/hex.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
 #include "protocol/lambda/deletes.h"
-#include "protocol/lambda/lambda_pins.h"
-#include "protocol/lambda/signature.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/files/signature.h"
+#include "protocol/lambda/graph/stages.h"
 #include "protocol/map/map__.h"
 #include "protocol/map/pool_options.h"
 #include "protocol/map/takeover.h"
+#include "protocol/text/hex.h"
 #include "protocol/wire.h"
 
 static json_t *number_text(uint64_t number)

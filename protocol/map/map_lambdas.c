@@ -2,13 +2,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/lambda/backfill/lambda_pins.h"
 #include "protocol/lambda/batches.h"
 #include "protocol/lambda/deletes.h"
-#include "protocol/lambda/graph.h"
-#include "protocol/lambda/lambda_pins.h"
-#include "protocol/lambda/permissions.h"
-#include "protocol/lambda/signature.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/files/signature.h"
+#include "protocol/lambda/graph/graph.h"
+#include "protocol/lambda/graph/stages.h"
+#include "protocol/lambda/options/permissions.h"
 #include "protocol/map/map__.h"
 #include "protocol/map/rename.h"
 #include "protocol/map/takeover.h"

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/hex.h"
 #include "protocol/map/generation.h"
 #include "protocol/map/map__.h"
 #include "protocol/map/pool_options.h"
-#include "protocol/time_unit.h"
+#include "protocol/text/hex.h"
+#include "protocol/text/time_unit.h"
 #include "protocol/wire.h"
 
 #define ERROR_BYTES       256

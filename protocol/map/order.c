@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "protocol/fnv.h"
 #include "protocol/map/map.h"
+#include "protocol/text/fnv.h"
 
 const char *map_lambda_order(const struct map_lambda *self)
 {

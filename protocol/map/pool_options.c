@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "protocol/map/timing.h"
-#include "protocol/time_unit.h"
+#include "protocol/text/time_unit.h"
 
 const struct pool_option *pool_option_find(const char *member)
 {

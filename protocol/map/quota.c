@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "protocol/map/map__.h"
-#include "protocol/size.h"
+#include "protocol/text/size.h"
 #include "protocol/wire.h"
 
 const char *const quota_limit_names[QUOTA_LIMITS] = {"bytes", "objects", "shards", "rate"};

@@ -1,10 +1,10 @@
 #include <string.h>
 
 #include "api/sluice_labels.h"
+#include "protocol/backup/restored_order.h"
 #include "protocol/lambda/result_origin.h"
 #include "protocol/query/layout__.h"
 #include "protocol/query/query.h"
-#include "protocol/restored_order.h"
 
 static bool has(const struct wire_query *wire, unsigned flag)
 {

@@ -1,9 +1,9 @@
 #include <string.h>
 
+#include "protocol/backup/restored_order.h"
 #include "protocol/lambda/result_origin.h"
 #include "protocol/query/layout__.h"
 #include "protocol/query/query.h"
-#include "protocol/restored_order.h"
 
 static_assert(sizeof(struct wire_query) == QUERY_HEAD_BYTES, "frozen layout");
 

@@ -3,7 +3,7 @@
 #ifndef PROTOCOL_QUERY_QUERY_H
 #define PROTOCOL_QUERY_QUERY_H
 
-#include "protocol/range_filter.h"
+#include "protocol/query/range_filter.h"
 #include "protocol/slice.h"
 #include "protocol/wire.h"
 
@@ -23,7 +23,7 @@ enum query_kind : uint8_t {
 /* One version of a key. A difference also names the version that the client has. */
 struct query_get {
     bool by_version;
-    bool takes_renumbered; /* the number comes from a read by event time; see protocol/restored_order.h */
+    bool takes_renumbered; /* the number comes from a read by event time; see protocol/backup/restored_order.h */
     uint64_t version;
     uint64_t offset, length; /* of the part of the value; length UINT64_MAX: to its end */
     uint64_t since;
@@ -40,7 +40,7 @@ struct query_author {
     uint64_t version, revision, epoch;
 };
 
-/* May a lambda's write change the key's current value? See protocol/lambda/precedence.h. */
+/* May a lambda's write change the key's current value? See protocol/lambda/backfill/precedence.h. */
 struct query_precedence {
     uint64_t marks; /* those of the origin, and PRECEDENCE_ flags */
     uint64_t origin_time, origin_event_time;
@@ -61,7 +61,7 @@ enum shared_list : uint16_t {
     SHARED_LIST_PRESENT, /* they are read at the present */
 };
 
-/* What a backup's listing says about the keys' last readings; see protocol/restored_order.h. Frozen numbers. */
+/* What a backup's listing says about the keys' last readings; see protocol/backup/restored_order.h. Frozen numbers. */
 enum list_readings : uint8_t {
     LIST_WITHOUT_READINGS,
     LIST_CARRIES_READINGS, /* a key's record can follow a carried one, which is always in the same page */
@@ -76,11 +76,11 @@ struct query_list {
     bool tombstones;
     enum shared_list shared;
     uint64_t accepted_losses;
-    uint64_t skip_rounds; /* see protocol/list_progress.h; 0: no limit */
+    uint64_t skip_rounds; /* see protocol/query/list_progress.h; 0: no limit */
 
     /* For backups. */
     enum list_readings readings;
-    bool orders;  /* see protocol/restored_order.h */
+    bool orders;  /* see protocol/backup/restored_order.h */
     bool tags;    /* with orders, for the versions from `tags_from` on; see protocol/lambda/restored.h */
     bool origins; /* see protocol/lambda/result_origin.h */
     uint64_t tags_from;

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/bom.h"
-#include "protocol/json_parse.h"
+#include "protocol/text/bom.h"
+#include "protocol/text/json_parse.h"
 
 #define DIGITS_MAX     400 /* the largest double has 309 */
 #define EXPONENT_LIMIT 100000

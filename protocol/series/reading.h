@@ -4,7 +4,7 @@
 #define PROTOCOL_SERIES_READING_H
 
 #include "api/sluice_series.h"
-#include "protocol/json_scan.h"
+#include "protocol/text/json_scan.h"
 
 #define READING_BYTES_MAX 65536U
 #define READING_DEPTH_MAX 32U

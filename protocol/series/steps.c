@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/duration.h"
+#include "protocol/text/duration.h"
 
 bool step_length_parse(const char *text, struct step_length *out)
 {

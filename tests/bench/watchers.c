@@ -18,8 +18,8 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/files.h"
 #include "core/base/panic.h"
+#include "core/base/system/files.h"
 #include "tests/bench/lib/percentile.h"
 
 #define PATIENCE_NS (60 * NS_PER_S)

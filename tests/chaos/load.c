@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "protocol/fnv.h"
+#include "protocol/text/fnv.h"
 #include "tests/chaos/load.h"
 
 #define CLIENTS_MAX  256

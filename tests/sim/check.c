@@ -7,11 +7,11 @@
 #include "core/shard/common/common__.h"
 #include "core/versions/rules/trimmed.h"
 #include "tests/check/check.h"
-#include "tests/sim/bulk.h"
-#include "tests/sim/cuts.h"
-#include "tests/sim/delivered.h"
-#include "tests/sim/frames.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/workloads/bulk.h"
+#include "tests/sim/workloads/cuts.h"
+#include "tests/sim/workloads/delivered.h"
+#include "tests/sim/workloads/frames.h"
 
 static void check_entry(struct sim_node *node, uint32_t group, struct versions *versions, const struct entry *entry)
 {

@@ -8,14 +8,14 @@
 #include <time.h>
 
 #include "core/base/audit.h"
-#include "tests/sim/balance.h"
-#include "tests/sim/delivered.h"
-#include "tests/sim/healing.h"
-#include "tests/sim/lambdas.h"
-#include "tests/sim/scrub.h"
+#include "tests/sim/lambda/lambdas.h"
+#include "tests/sim/operations/balance.h"
+#include "tests/sim/operations/healing.h"
+#include "tests/sim/operations/scrub.h"
+#include "tests/sim/operations/slow_disks.h"
+#include "tests/sim/operations/zones.h"
 #include "tests/sim/sim.h"
-#include "tests/sim/slow_disks.h"
-#include "tests/sim/zones.h"
+#include "tests/sim/workloads/delivered.h"
 
 #define COUNT(number) ((unsigned long long)(number))
 

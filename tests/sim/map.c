@@ -4,11 +4,11 @@
 #include <string.h>
 
 #include "core/base/crc.h"
-#include "tests/sim/expiry.h"
-#include "tests/sim/mirror.h"
-#include "tests/sim/quotas.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/upgrade.h"
+#include "tests/sim/workloads/expiry.h"
+#include "tests/sim/workloads/mirror.h"
+#include "tests/sim/workloads/quotas.h"
 
 const char *sim_address(uint32_t node)
 {

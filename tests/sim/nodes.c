@@ -2,13 +2,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/clocks.h"
-#include "tests/sim/delivered.h"
-#include "tests/sim/frames.h"
-#include "tests/sim/healing.h"
-#include "tests/sim/scrub.h"
+#include "tests/sim/operations/healing.h"
+#include "tests/sim/operations/scrub.h"
+#include "tests/sim/platform/clocks.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/upgrade.h"
+#include "tests/sim/workloads/delivered.h"
+#include "tests/sim/workloads/frames.h"
 
 static uint64_t env_client_pending(void *arg, void *link)
 {

@@ -3,16 +3,16 @@
 #include <string.h>
 
 #include "core/versions/dedup/dedup.h"
-#include "tests/sim/bulk.h"
-#include "tests/sim/clocks.h"
-#include "tests/sim/delivered.h"
-#include "tests/sim/expiry.h"
-#include "tests/sim/frames.h"
-#include "tests/sim/lambdas.h"
-#include "tests/sim/mirror.h"
-#include "tests/sim/pipeline.h"
-#include "tests/sim/quotas.h"
+#include "tests/sim/lambda/lambdas.h"
+#include "tests/sim/platform/clocks.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/workloads/bulk.h"
+#include "tests/sim/workloads/delivered.h"
+#include "tests/sim/workloads/expiry.h"
+#include "tests/sim/workloads/frames.h"
+#include "tests/sim/workloads/mirror.h"
+#include "tests/sim/workloads/pipeline.h"
+#include "tests/sim/workloads/quotas.h"
 
 #define GROUPS_DRAWN_MAX 3
 

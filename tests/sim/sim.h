@@ -9,8 +9,8 @@
 #include "core/base/random.h"
 #include "core/cluster/participant.h"
 #include "core/shard/host__.h"
-#include "tests/sim/disk.h"
-#include "tests/sim/users.h"
+#include "tests/sim/platform/disk.h"
+#include "tests/sim/workloads/users.h"
 
 #define SIM_NODES_MAX   63
 #define SIM_CLIENTS_MAX 8

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/balance.h"
+#include "tests/sim/operations/balance.h"
 #include "tests/sim/sim.h"
 
 struct sim sim;

@@ -3,7 +3,7 @@
 
 #include "video/files/file.h"
 #include "video/files/folder.h"
-#include "video/store.h"
+#include "video/output/store.h"
 
 #define SECOND ((int64_t)NS_PER_S)
 

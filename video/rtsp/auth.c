@@ -7,7 +7,7 @@
 #include <sys/random.h>
 
 #include "cli/common/cli.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define HASH_TEXT_BYTES (2 * EVP_MAX_MD_SIZE + 1)
 

@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #include "cli/common/cli.h"
-#include "protocol/fnv.h"
+#include "protocol/text/fnv.h"
 
 #define HEADER_BYTES   12
 #define CHECKSUM_BYTES 32

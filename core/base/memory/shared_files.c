@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/files.h"
+#include "core/base/system/files.h"
 
 #ifndef MADV_COLLAPSE
 #define MADV_COLLAPSE 25

@@ -9,8 +9,8 @@
 #include "core/base/log/log.h"
 #include "core/base/options/option__.h"
 #include "core/base/panic.h"
-#include "protocol/duration.h"
-#include "protocol/size.h"
+#include "protocol/text/duration.h"
+#include "protocol/text/size.h"
 
 /* Settings point to these copies until the process exits. */
 struct kept {

@@ -2,7 +2,7 @@
 #ifndef CLUSTER_HEALING_MONITOR_H
 #define CLUSTER_HEALING_MONITOR_H
 
-#include "core/base/activity.h"
+#include "core/base/metrics/activity.h"
 #include "core/cluster/healing/target.h"
 
 struct participant;

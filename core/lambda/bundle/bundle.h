@@ -8,7 +8,7 @@
 #include <limits.h>
 
 #include "core/lambda/lambda.h"
-#include "protocol/lambda/bundle.h"
+#include "protocol/lambda/files/bundle.h"
 
 /* All zero for a lambda that is no bundle. Paths are absolute, and borrowed from `document`. */
 struct bundle_layout {

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/lambda/bundle/bundle__.h"
 #include "core/lambda/load/load__.h"
 

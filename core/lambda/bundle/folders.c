@@ -19,7 +19,7 @@
 #include "core/lambda/bundle/bundle__.h"
 #include "core/lambda/load/load__.h"
 #include "core/lambda/sandbox/sandbox.h"
-#include "protocol/lambda/folder.h"
+#include "protocol/lambda/files/folder.h"
 
 #define KEY_HASH_BYTES 64U
 #define RECORDS_MAX    (10 * FOLDER_FILES_MAX) /* a file of the folder may be a zip archive too */

@@ -14,7 +14,7 @@
 
 #include "core/lambda/bundle/bundle__.h"
 #include "core/lambda/lambda__.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 /* --- One wheel --- */
 

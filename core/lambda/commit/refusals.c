@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "core/lambda/commit/commit__.h"
-#include "protocol/hex.h"
 #include "protocol/lambda/outbox.h"
 #include "protocol/lambda/parked.h"
+#include "protocol/text/hex.h"
 
 /* In hexadecimal, and with the rest of the record, they have to fit into one value. */
 constexpr size_t OUTBOX_BYTES_MAX = 31U << 20U;

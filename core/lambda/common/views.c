@@ -5,10 +5,10 @@
 
 #include "core/lambda/delivery/feed__.h"
 #include "core/lambda/delivery/remote__.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/lambda/run_load.h"
 #include "protocol/lambda/timer_head.h"
 #include "protocol/lambda/window_origin.h"
-#include "protocol/restored_losses.h"
 #include "protocol/stored_type.h"
 
 struct sluice_event lambda__event_view(const struct lambda__event *event)

@@ -2,7 +2,7 @@
 #include <jansson.h>
 
 #include "core/lambda/commit/commit__.h"
-#include "protocol/lambda/backfill.h"
+#include "protocol/lambda/backfill/backfill.h"
 
 static const struct lambda *newest_version(const struct lambda_feed *feed)
 {

@@ -17,7 +17,7 @@
 
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
-#include "protocol/lambda/graph.h"
+#include "protocol/lambda/graph/graph.h"
 
 #define OFFER_NS (100 * NS_PER_MS) /* the reactor offers an event to one feed after another */
 /* A branch that fails does not say that its join is over, and one that waits for a join instead of picking wakes

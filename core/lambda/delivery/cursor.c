@@ -8,7 +8,7 @@
 #include <utlist.h>
 
 #include "core/lambda/commit/commit__.h"
-#include "protocol/lambda/backfill.h"
+#include "protocol/lambda/backfill/backfill.h"
 
 #define REPORT_PAUSE_FIRST_NS (100 * NS_PER_MS)
 #define REPORT_PAUSE_LAST_NS  (1 * NS_PER_S)

@@ -6,7 +6,7 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/delivery/remote__.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 
 /* Leaves room to add a reading of a clock. */
 static uint64_t add(uint64_t time, uint64_t duration)

@@ -5,7 +5,7 @@
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/watermarks/stage__.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 
 static void lower(uint64_t *self, uint64_t time)
 {

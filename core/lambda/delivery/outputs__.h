@@ -4,7 +4,7 @@
 #ifndef LAMBDA_OUTPUTS_INTERNAL_H
 #define LAMBDA_OUTPUTS_INTERNAL_H
 
-#include "protocol/lambda/impact.h"
+#include "protocol/lambda/backfill/impact.h"
 
 struct lambda__event;
 struct lambda__outbox;
@@ -21,7 +21,7 @@ struct lambda__findings {
 
 /* Under the host's lock. */
 struct lambda__outputs {
-    struct json_t *written; /* on this node; see protocol/lambda/stages.h */
+    struct json_t *written; /* on this node; see protocol/lambda/graph/stages.h */
     struct json_t *listed;  /* a copy of the map's */
     bool has_unlisted;      /* the map lacks some of `written` */
     bool is_refused;        /* and cannot take them, so no result waits until the next map */

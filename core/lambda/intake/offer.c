@@ -5,7 +5,7 @@
 
 #include "core/base/crc.h"
 #include "core/lambda/intake/intake__.h"
-#include "protocol/lambda/backfill.h"
+#include "protocol/lambda/backfill/backfill.h"
 #include "protocol/lambda/waiting.h"
 
 static void push(struct lambda_feed *feed, struct lambda__item *item)

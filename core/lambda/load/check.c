@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "core/base/log/log.h"
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/lambda/load/load__.h"
 #include "core/lambda/process/child__.h"
 #include "core/lambda/run/permit__.h"

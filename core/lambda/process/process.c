@@ -20,7 +20,7 @@
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/permit__.h"
 #include "core/lambda/services/wake__.h"
-#include "protocol/lambda/conventions.h"
+#include "protocol/lambda/options/conventions.h"
 
 #define LINES_MAX      1024u            /* of a run */
 #define TEXT_BYTES_MAX (2u << 20)       /* of as many keys as a snapshot may have */

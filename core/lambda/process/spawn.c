@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "core/base/log/log.h"
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/lambda/lambda__.h"
 #include "core/lambda/process/child__.h"
 

@@ -6,7 +6,7 @@
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/run__.h"
-#include "protocol/lambda/folder.h"
+#include "protocol/lambda/files/folder.h"
 
 bool resource__is_folder(const struct sluice_lambda_object *object)
 {

@@ -3,7 +3,7 @@
 #define LAMBDA_PINNED_INTERNAL_H
 
 #include "core/lambda/delivery/feed__.h"
-#include "protocol/lambda/lambda_pins.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
 
 /* OK, NOT_FOUND if the key is not pinned, or MEMORY. */
 enum sluice_status lambda__pin_find(const struct lambda__event *event, const char *key, struct lambda_pin *out);

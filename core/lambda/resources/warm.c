@@ -12,7 +12,7 @@
 #include "core/lambda/process/process__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/run__.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
 
 #define SURVEY_NS (3 * NS_PER_S)
 

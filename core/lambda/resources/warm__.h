@@ -3,7 +3,7 @@
 #define LAMBDA_WARM_INTERNAL_H
 
 #include "core/lambda/resources/resources__.h"
-#include "protocol/lambda/model_trial.h"
+#include "protocol/lambda/files/model_trial.h"
 
 /* An upload that a client has announced. */
 struct resource__candidate {

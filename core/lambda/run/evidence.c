@@ -4,7 +4,7 @@
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/run/evidence__.h"
 #include "core/lambda/run/members__.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define RUN_BYTES (32U << 10) /* that the copies of a record share, unless that leaves each less than the minimum */
 

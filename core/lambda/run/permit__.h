@@ -3,7 +3,7 @@
 #define LAMBDA_PERMIT_INTERNAL_H
 
 #include "core/lambda/run/run__.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
 
 /* Counts and logs a denied call, and describes it in context->error. Takes host->lock. */
 void lambda__deny(struct sluice_context *context, enum permission access, const char *key);

@@ -5,8 +5,8 @@
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/run/resumed__.h"
 #include "core/lambda/run/run__.h"
-#include "protocol/hex.h"
 #include "protocol/lambda/outbox.h"
+#include "protocol/text/hex.h"
 
 enum sluice_status lambda__resumed_pattern(const char *lambda, struct pattern **out)
 {

@@ -7,7 +7,7 @@
 
 #include "core/lambda/bundle/bundle.h"
 #include "core/lambda/sandbox/sandbox__.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define LIMITS_VARIABLE "SLUICE_LAMBDA_LIMITS"
 #define OWN_MAX         20u

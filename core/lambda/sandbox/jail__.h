@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <sys/resource.h>
 
-#include "protocol/lambda/lambda_limits.h"
+#include "protocol/lambda/options/lambda_limits.h"
 
 /* Limits for a compiler, and the signals as a new process has them. `memory` is of its addresses, `file_bytes` of each
  * file that it writes, `cpu_seconds` for good. Ends the process where they can't be had. */

@@ -4,7 +4,7 @@
 
 #include <stdatomic.h>
 
-#include "core/base/cgroup.h"
+#include "core/base/system/cgroup.h"
 #include "core/lambda/sandbox/sandbox.h"
 
 #define SANDBOX_MIB(count) ((uint64_t)(count) << 20)

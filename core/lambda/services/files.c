@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "core/lambda/load/load__.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 enum sluice_status lambda__file_write(const char *path, const void *data, size_t size, char *error, size_t error_size)
 {

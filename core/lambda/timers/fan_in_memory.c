@@ -6,7 +6,7 @@
 #include <string.h>
 #include <uthash.h>
 
-#include "protocol/fnv.h"
+#include "protocol/text/fnv.h"
 
 #define LISTS_MAX 1024U /* of at most 9 KiB each */
 

@@ -8,7 +8,7 @@
 #include "core/lambda/run/members__.h"
 #include "core/lambda/run/permit__.h"
 #include "core/lambda/timers/timed__.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 /* --- Setting and cancelling ---------------------------------------------------------------------------------------*/
 

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "core/lambda/timers/window_queues__.h"
-#include "protocol/fnv.h"
+#include "protocol/text/fnv.h"
 
 #include <uthash.h>
 

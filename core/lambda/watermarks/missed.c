@@ -4,7 +4,7 @@
 
 #include "core/lambda/patience.h"
 #include "core/lambda/watermarks/missed__.h"
-#include "protocol/lambda/replace.h"
+#include "protocol/lambda/backfill/replace.h"
 #include "protocol/map/timing.h"
 
 #define CALL_NS (1 * NS_PER_S)

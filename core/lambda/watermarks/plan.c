@@ -7,7 +7,7 @@
 
 #include "core/lambda/timers/timed__.h"
 #include "core/lambda/watermarks/plan__.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 
 #define STEPS_PER_LAMBDA 3U /* with windows: the events that open them, the windows, and their runs */
 

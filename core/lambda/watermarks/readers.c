@@ -6,7 +6,7 @@
 
 #include "core/lambda/patience.h"
 #include "core/lambda/watermarks/readers__.h"
-#include "protocol/lambda/health.h"
+#include "protocol/lambda/graph/health.h"
 #include "protocol/map/rename.h"
 
 #define REPORT_NS (250 * NS_PER_MS)

@@ -4,7 +4,7 @@
 
 #include "core/lambda/patience.h"
 #include "core/lambda/watermarks/survey__.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 #include "protocol/map/rename.h"
 
 #define KEYS_MAX 32U /* the first ones */

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/log/log.h"
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/lambda/dispatch/route__.h"
 #include "core/lambda/load/load__.h"
 #include "core/lambda/resources/warm__.h"
@@ -19,7 +19,7 @@
 #include "core/lambda/slots/slots__.h"
 #include "core/lambda/timers/timed__.h"
 #include "core/lambda/workers/workers__.h"
-#include "protocol/lambda/conventions.h"
+#include "protocol/lambda/options/conventions.h"
 #include "protocol/map/takeover.h"
 
 #define FETCH_PAUSE_NS    (500 * NS_PER_MS) /* the shard that holds the file may have no leader yet */

@@ -4,7 +4,7 @@
 #include "core/lambda/patience.h"
 #include "core/lambda/watermarks/missed__.h"
 #include "core/lambda/workers/workers__.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 
 #define REQUEST_NS (1 * NS_PER_S) /* of a request, and until it is repeated */
 

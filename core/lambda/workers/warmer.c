@@ -8,7 +8,7 @@
 #include <unistd.h>
 #include <utlist.h>
 
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/warm__.h"
 #include "core/lambda/run/crash__.h"

@@ -14,7 +14,7 @@
 #include "core/lambda/watermarks/readers__.h"
 #include "core/lambda/watermarks/windows__.h"
 #include "core/lambda/workers/workers__.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 #include "protocol/map/rename.h"
 
 #define REST_US      1000U /* between two rounds */

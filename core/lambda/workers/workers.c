@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "core/base/log/log.h"
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/workers/workers__.h"

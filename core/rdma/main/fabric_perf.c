@@ -15,8 +15,8 @@
 #include "core/base/options/option.h"
 #include "core/base/panic.h"
 #include "core/rdma/main/perf.h"
-#include "protocol/duration.h"
 #include "protocol/release.h"
+#include "protocol/text/duration.h"
 
 #define SELF_SHM "shm:fabric-perf-%d"
 

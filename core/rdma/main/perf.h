@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "core/base/clock.h"
-#include "core/base/histogram.h"
+#include "core/base/metrics/histogram.h"
 #include "core/rdma/fabric.h"
 
 #define PERF_SIZES_MAX   16u

@@ -8,8 +8,8 @@
 #include "core/shard/machine/machine_cursors.h"
 #include "core/shard/machine/machine_order.h"
 #include "protocol/close_prefix.h"
-#include "protocol/lambda/precedence.h"
-#include "protocol/progress.h"
+#include "protocol/event_time/progress.h"
+#include "protocol/lambda/backfill/precedence.h"
 #include "protocol/stored_type.h"
 
 bool machine_prefix_closed(const struct machine *self, const char *key, size_t size)

@@ -6,7 +6,7 @@
 #include "core/base/clock.h"
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_order.h"
-#include "protocol/restored_order.h"
+#include "protocol/backup/restored_order.h"
 
 #define CLOCK_FACT 'K'
 #define AHEAD_FACT 'A'

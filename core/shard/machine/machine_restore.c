@@ -9,8 +9,8 @@
 #include "core/shard/machine/machine_order.h"
 #include "core/versions/floors.h"
 #include "core/versions/readings/order.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/lambda/restored.h"
-#include "protocol/restored_losses.h"
 #include "protocol/retained.h"
 
 _Static_assert(RESTORED_HELD_GAPS_MAX < FLOORS_MAX, "restored holds leave capacity for purges");

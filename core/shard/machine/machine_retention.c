@@ -4,8 +4,8 @@
 #include <sys/param.h>
 
 #include "core/shard/machine/machine__.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/large.h"
-#include "protocol/restored_losses.h"
 #include "protocol/retained.h"
 
 #define RETENTION_FACT      "R"

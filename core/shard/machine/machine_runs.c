@@ -5,8 +5,8 @@
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_cursors.h"
 #include "core/versions/readings/backdated.h"
+#include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/checkpoint.h"
-#include "protocol/lambda/precedence.h"
 #include "protocol/lambda/waiting.h"
 
 #define FEED_FACT    'g'

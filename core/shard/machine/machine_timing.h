@@ -3,7 +3,7 @@
 #define SHARD_MACHINE_TIMING_H
 
 #include "core/shard/machine/machine.h"
-#include "protocol/progress.h"
+#include "protocol/event_time/progress.h"
 
 /* 0: none. */
 uint64_t machine_key_lateness(const struct machine *self, struct slice key);

@@ -3,8 +3,8 @@
 #define SHARD_CAUSES_H
 
 #include "core/versions/versions.h"
+#include "protocol/backup/restored_order.h"
 #include "protocol/lambda/restored.h"
-#include "protocol/restored_order.h"
 
 /* The tag of the version that this operation has made in `shard`. */
 uint64_t causes__tag(uint32_t shard, const struct wire_command *command, const struct wire_operation_view *view,

@@ -6,8 +6,8 @@
 #include "core/versions/readings/corrections.h"
 #include "core/versions/readings/ties.h"
 #include "core/versions/step.h"
-#include "protocol/backdated.h"
 #include "protocol/bulk.h"
+#include "protocol/event_time/backdated.h"
 
 #define IMPORT_AGE_NS (60 * NS_PER_S) /* younger rows of a bulk write count as live readings */
 

@@ -16,8 +16,8 @@
 #include "core/shard/replication/repair.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/order.h"
+#include "protocol/event_time/progress.h"
 #include "protocol/lambda/result_origin.h"
-#include "protocol/progress.h"
 #include "protocol/stored_type.h"
 
 struct page {
@@ -28,7 +28,7 @@ struct page {
     uint32_t flags;    /* of the request */
     bool with_values, internal, more;
     bool replaced_only;           /* see query_list */
-    bool orders, carries;         /* see protocol/restored_order.h */
+    bool orders, carries;         /* see protocol/backup/restored_order.h */
     bool origins;                 /* see protocol/lambda/result_origin.h */
     const struct version *latest; /* of the key that a listing is visiting */
     struct entry_reader *tags;    /* not NULL: a listing with origin tags */
@@ -337,7 +337,7 @@ static bool reading_visit(void *arg, const struct version *version)
 }
 
 /* A page with records ends early, as it does when it is full. An empty one yields and resumes in the next round, or
- * reports its progress (protocol/list_progress.h). */
+ * reports its progress (protocol/query/list_progress.h). */
 static void page_end_round(struct page *page, struct slice key)
 {
     if (page->body.size > 0)

@@ -15,8 +15,8 @@
 #include "core/versions/readings/corrections.h"
 #include "core/versions/rules/counted.h"
 #include "core/versions/step.h"
+#include "protocol/lambda/graph/stages.h"
 #include "protocol/lambda/result_origin.h"
-#include "protocol/lambda/stages.h"
 
 struct inquiry {
     struct replica *replica;

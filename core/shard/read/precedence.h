@@ -1,9 +1,9 @@
-/* Responses to QUERY_PRECEDENCE: see protocol/lambda/precedence.h. */
+/* Responses to QUERY_PRECEDENCE: see protocol/lambda/backfill/precedence.h. */
 #ifndef SHARD_READ_PRECEDENCE_H
 #define SHARD_READ_PRECEDENCE_H
 
 #include "core/shard/host__.h"
-#include "protocol/lambda/precedence.h"
+#include "protocol/lambda/backfill/precedence.h"
 #include "protocol/query/query.h"
 
 /* The statuses and `damaged` are those of read_author__reply. */

@@ -5,7 +5,7 @@
 #include "core/base/audit.h"
 #include "core/shard/read/read__.h"
 #include "core/versions/floors.h"
-#include "protocol/restored_losses.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/stored_type.h"
 
 static bool wants(const struct host__reader *reader, const struct floor *floor)

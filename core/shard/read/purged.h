@@ -14,8 +14,8 @@ uint64_t purged__from_range(const struct replica *replica, const struct query *q
 /* Does this time precede a purge of the key whose start is unknown? Only reads of that one key assume the worst. */
 bool purged__may_cover(const struct replica *replica, struct slice key, uint64_t time);
 
-/* A tombstone as a backup has it: with the content type of protocol/restored_losses.h, if a purge wrote it or it could
- * be mistaken for that. */
+/* A tombstone as a backup has it: with the content type of protocol/backup/restored_losses.h, if a purge wrote it or it
+ * could be mistaken for that. */
 struct version purged__marked(const struct replica *replica, const struct version *tombstone,
                               char field[WIRE_STORED_TYPE_BYTES_MAX]);
 

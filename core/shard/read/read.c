@@ -14,8 +14,8 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/order.h"
+#include "protocol/event_time/progress.h"
 #include "protocol/lambda/waiting.h"
-#include "protocol/progress.h"
 #include "protocol/retained.h"
 #include "protocol/stored_type.h"
 

@@ -7,7 +7,7 @@
 #include "core/versions/readings/corrections.h"
 #include "core/versions/step.h"
 #include "core/versions/walk/outline.h"
-#include "protocol/lambda/precedence.h"
+#include "protocol/lambda/backfill/precedence.h"
 
 enum sluice_status logged__read(struct versions *versions, uint64_t revision, uint32_t operation, struct logged *out,
                                 uint64_t *damaged)

@@ -6,7 +6,7 @@
 
 #include "core/base/audit.h"
 #include "core/shard/machine/machine_bulk.h"
-#include "core/shard/read/gaps.h"
+#include "core/shard/read/watch/gaps.h"
 #include "core/versions/rules/scopes.h"
 
 struct corrected_key {

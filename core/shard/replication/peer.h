@@ -41,7 +41,7 @@ enum peer_kind {
     PEER_BODY = 40,        /* struct peer_body */
     PEER_SCRUB = 50,       /* see scrub/message.h */
     PEER_KIND_NODE = 64,
-    PEER_KIND_REACH = 96, /* node/ready.c; the kinds below it are core/cluster's */
+    PEER_KIND_REACH = 96, /* node/status/ready.c; the kinds below it are core/cluster's */
 };
 
 struct peer_header {

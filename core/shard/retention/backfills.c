@@ -11,7 +11,7 @@
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/step.h"
-#include "protocol/lambda/lambda_pins.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
 
 static bool may_be_unfinished(const struct replica *replica, const struct map_lambda *lambda, uint64_t started_ns)
 {

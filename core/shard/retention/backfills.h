@@ -1,5 +1,5 @@
-/* Keeps the versions that unfinished backfills have pinned (protocol/lambda/lambda_pins.h), beyond the limits within
- * which retention waits for other reads of lambdas. Private to core/shard. */
+/* Keeps the versions that unfinished backfills have pinned (protocol/lambda/backfill/lambda_pins.h), beyond the limits
+ * within which retention waits for other reads of lambdas. Private to core/shard. */
 #ifndef SHARD_BACKFILLS_H
 #define SHARD_BACKFILLS_H
 

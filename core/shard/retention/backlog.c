@@ -14,12 +14,12 @@
 
 #include "core/shard/common/common__.h"
 #include "core/shard/read/read__.h"
-#include "core/shard/read/unfinished.h"
+#include "core/shard/read/watch/unfinished.h"
 #include "core/shard/retention/missed.h"
 #include "core/shard/retention/retention__.h"
 #include "protocol/lambda/author.h"
-#include "protocol/lambda/permissions.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
+#include "protocol/lambda/options/permissions.h"
 #include "protocol/map/backlog_defaults.h"
 #include "protocol/map/timing.h"
 

@@ -6,8 +6,8 @@
 #include "core/shard/retention/retention__.h"
 #include "core/shard/retention/scoped.h"
 #include "core/versions/rules/scopes.h"
-#include "protocol/backdated.h"
 #include "protocol/bulk.h"
+#include "protocol/event_time/backdated.h"
 #include "protocol/stored_type.h"
 
 /* Do versions of so many bytes fit without displacing any? */

@@ -3,7 +3,7 @@
 #ifndef SHARD_EXPIRY_H
 #define SHARD_EXPIRY_H
 
-#include "core/base/activity.h"
+#include "core/base/metrics/activity.h"
 #include "core/shard/host__.h"
 
 /* Only the leader's memory has this: a new leader starts again at the oldest entry. */

@@ -22,7 +22,7 @@
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/corrections.h"
 #include "core/versions/step.h"
-#include "protocol/lambda/precedence.h"
+#include "protocol/lambda/backfill/precedence.h"
 
 #define PATIENCE_NS  (5 * NS_PER_S)   /* for the importer while retention waits, and between two attempts */
 #define ABANDONED_NS (600 * NS_PER_S) /* for the importer otherwise */

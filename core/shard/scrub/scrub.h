@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "core/base/activity.h"
+#include "core/base/metrics/activity.h"
 #include "core/shard/host.h"
 
 struct replica;

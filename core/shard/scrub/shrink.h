@@ -4,7 +4,7 @@
 #ifndef SHARD_SHRINK_H
 #define SHARD_SHRINK_H
 
-#include "core/base/activity.h"
+#include "core/base/metrics/activity.h"
 #include "core/shard/host.h"
 
 struct replica;

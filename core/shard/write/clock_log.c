@@ -4,7 +4,7 @@
 
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_order.h"
-#include "protocol/restored_order.h"
+#include "protocol/backup/restored_order.h"
 
 struct clock_command {
     struct wire_command command;

@@ -16,7 +16,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/delta.h"
 #include "protocol/bulk.h"
-#include "protocol/lambda/precedence.h"
+#include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/run_request.h"
 #include "protocol/lambda/waiting.h"
 #include "protocol/stored_type.h"

@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/base/files.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/base/system/files.h"
 #include "core/versions/cold/cold.h"
 #include "core/versions/cold/key_filter.h"
 #include "core/versions/cold/nowait.h"

@@ -17,7 +17,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/random.h"
-#include "core/base/yield.h"
+#include "core/base/system/yield.h"
 #include "core/versions/hash.h"
 
 #define BITS_PER_KEY          4u     /* that a key sets */

@@ -6,7 +6,7 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 
-#include "core/base/queue.h"
+#include "core/base/system/queue.h"
 #include "core/versions/cold/fetch.h"
 #include "core/versions/cold/records.h"
 #include "core/versions/cold/store.h"

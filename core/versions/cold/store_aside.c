@@ -9,8 +9,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "core/base/files.h"
 #include "core/base/log/log.h"
+#include "core/base/system/files.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/usage/space.h"
 

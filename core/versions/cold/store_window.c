@@ -10,7 +10,7 @@
 #include <sys/param.h>
 
 #include "core/base/clock.h"
-#include "core/base/yield.h"
+#include "core/base/system/yield.h"
 #include "core/versions/background.h"
 #include "core/versions/cold/key_filter.h"
 #include "core/versions/cold/store__.h"

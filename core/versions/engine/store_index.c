@@ -9,7 +9,7 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
-#include "core/base/yield.h"
+#include "core/base/system/yield.h"
 #include "core/versions/background.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/retention.h"

@@ -1,4 +1,4 @@
-/* Reads of keys that have history imported below their current value: see protocol/backdated.h.
+/* Reads of keys that have history imported below their current value: see protocol/event_time/backdated.h.
  *
  * Invariants: a backdated version changes no key's current value, and of a reading and its restatements, a history
  * shows exactly one. Both follow from retained versions alone, so all replicas agree. */
@@ -6,7 +6,7 @@
 #define VERSIONS_READINGS_BACKDATED_H
 
 #include "core/versions/versions.h"
-#include "protocol/backdated.h"
+#include "protocol/event_time/backdated.h"
 #include "protocol/stored_type.h"
 
 static inline bool version_may_be_marked(const struct version *version)

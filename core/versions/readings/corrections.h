@@ -1,4 +1,4 @@
-/* Which versions of a key are superseded: see protocol/corrections.h.
+/* Which versions of a key are superseded: see protocol/event_time/corrections.h.
  *
  * Invariant: a correction supersedes only lower version numbers, and retention removes those first. So the result
  * follows from retained versions alone, all replicas agree, and no superseded reading comes back. */
@@ -6,7 +6,7 @@
 #define VERSIONS_READINGS_CORRECTIONS_H
 
 #include "core/versions/versions.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/corrections.h"
 
 /* For one read of one key, during which no entry is applied. NULL stands for a key without corrections. */
 struct corrections;

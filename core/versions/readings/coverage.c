@@ -1,6 +1,6 @@
 /* Proves that retention has removed no reading from a range of event times, by chaining what retained versions cover:
  *
- * - a backdated version, the times that its label names (protocol/backdated.h);
+ * - a backdated version, the times that its label names (protocol/event_time/backdated.h);
  * - a version in order, all later times;
  * - a withdrawal, its range. */
 #include <sys/param.h>

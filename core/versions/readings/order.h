@@ -1,9 +1,9 @@
-/* The order of a version in a backup and after its restore; see protocol/restored_order.h. */
+/* The order of a version in a backup and after its restore; see protocol/backup/restored_order.h. */
 #ifndef VERSIONS_READINGS_ORDER_H
 #define VERSIONS_READINGS_ORDER_H
 
 #include "core/versions/versions.h"
-#include "protocol/restored_order.h"
+#include "protocol/backup/restored_order.h"
 
 /* The order of a version that a backup has read. Its flags usually give it. Otherwise this searches the event-time
  * index if `is_first`, which says that the backup may lack the version before it. */

@@ -5,7 +5,7 @@
 
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/corrections.h"
-#include "protocol/lambda/lambda_options.h"
+#include "protocol/lambda/options/lambda_options.h"
 
 struct event_rule {
     const struct lambda_options *options;

@@ -3,7 +3,7 @@
 
 #include "core/versions/readings/backdated.h"
 #include "core/versions/retention.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/corrections.h"
 #include "protocol/retained.h"
 
 struct retention__newest retention__newest_of(const struct version *version)

@@ -16,7 +16,7 @@
 
 #include "core/base/audit.h"
 #include "core/base/clock.h"
-#include "core/base/files.h"
+#include "core/base/system/files.h"
 
 #define FILE_BYTES (256u << 20)
 #define RETRY_NS   (10 * NS_PER_S)

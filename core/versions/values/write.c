@@ -16,7 +16,7 @@
 #include "core/base/clock.h"
 #include "core/base/crc.h"
 #include "core/base/log/log.h"
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/versions/memory.h"
 #include "core/versions/values/files__.h"
 

@@ -17,7 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/base/latency.h"
+#include "core/base/metrics/latency.h"
 #include "core/versions/entry.h"
 
 enum wal_record_type {

@@ -9,7 +9,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "core/base/queue.h"
+#include "core/base/system/queue.h"
 #include "core/versions/values/layout.h"
 #include "core/versions/wal/wal_format.h"
 

@@ -9,7 +9,7 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
-#include "core/base/thread.h"
+#include "core/base/system/thread.h"
 #include "core/versions/wal/wal__.h"
 
 #define BUFFER_BYTES_KEPT (2 * (size_t)WAL_GATHER_BYTES) /* one that grew for a large batch is given back */

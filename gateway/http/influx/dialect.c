@@ -3,7 +3,7 @@
 
 #include "api/sluice_version.h"
 #include "gateway/http/influx/influx.h"
-#include "protocol/base64.h"
+#include "protocol/text/base64.h"
 
 #define BEARER "Bearer "
 

@@ -15,13 +15,13 @@
 
 #include "core/base/text.h"
 #include "gateway/http/influx/influx.h"
-#include "gateway/service/bulk.h"
+#include "gateway/service/data/bulk.h"
 #include "gateway/text/digest.h"
 #include "gateway/text/gzip.h"
 #include "gateway/text/influx/point.h"
 #include "gateway/text/influx/split.h"
 #include "gateway/text/media.h"
-#include "protocol/bom.h"
+#include "protocol/text/bom.h"
 
 #define BLOCK_BYTES       (16U << 10)
 #define QUOTED_BYTES_MAX  80U /* of a bad line */

@@ -4,8 +4,8 @@
 
 #include "client/admin/deploy.h"
 #include "gateway/service/admin/handlers__.h"
-#include "protocol/lambda/bundle.h"
-#include "protocol/lambda/lambda_name.h"
+#include "protocol/lambda/files/bundle.h"
+#include "protocol/lambda/options/lambda_name.h"
 #include "protocol/map/map.h"
 
 /* The name of a bundle, else that of the uploaded file or of the object that holds the code. NULL: there is none. */

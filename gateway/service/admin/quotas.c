@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "api/sluice_quota.h"
-#include "core/base/prometheus.h"
+#include "core/base/metrics/prometheus.h"
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/quota_rates.h"
 #include "protocol/map/quota.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/prometheus.h"
+#include "core/base/metrics/prometheus.h"
 #include "core/base/text.h"
 #include "gateway/service/auth/auth__.h"
 #include "gateway/service/auth/log_file.h"

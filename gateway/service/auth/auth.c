@@ -10,8 +10,8 @@
 #include "core/base/options/reload.h"
 #include "core/base/text.h"
 #include "gateway/service/auth/auth__.h"
-#include "protocol/hex.h"
 #include "protocol/reservation.h"
+#include "protocol/text/hex.h"
 
 #define INTERNAL_PREFIX "_sluice/"
 #define ONLY_METRICS    "this token may only read the metrics"

@@ -11,8 +11,8 @@
 #include "core/base/options/reload.h"
 #include "core/base/text_file.h"
 #include "gateway/service/auth/auth__.h"
-#include "protocol/bom.h"
-#include "protocol/hex.h"
+#include "protocol/text/bom.h"
+#include "protocol/text/hex.h"
 
 #define TOKENS_FILE_BYTES_MAX (4u << 20)
 #define TOKEN_BYTES_MIN       16u

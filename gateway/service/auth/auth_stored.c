@@ -13,7 +13,7 @@
 
 #include "core/base/log/log.h"
 #include "gateway/service/auth/auth__.h"
-#include "protocol/hex.h"
+#include "protocol/text/hex.h"
 
 #define ID_TIME_DIGITS  11
 #define EXPIRED_KEPT_NS (3600 * NS_PER_S)

@@ -7,7 +7,7 @@
 
 #include "core/base/text.h"
 #include "gateway/service/auth/auth__.h"
-#include "protocol/base64.h"
+#include "protocol/text/base64.h"
 
 #define TICKET_FORMAT 1
 #define TAG_BYTES     16

@@ -2,7 +2,7 @@
 #ifndef GATEWAY_SERVICE_GRANTS_H
 #define GATEWAY_SERVICE_GRANTS_H
 
-#include "client/lambda/outdated.h"
+#include "client/lambda/backfill/outdated.h"
 #include "gateway/service/call.h"
 
 /* For an operation with SCOPE_ANYWHERE, restricts the calls of libsluice until grants_leave, as sluice_act_for

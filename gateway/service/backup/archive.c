@@ -17,11 +17,11 @@
 #include "gateway/service/call.h"
 #include "gateway/text/emit.h"
 #include "gateway/text/parse.h"
+#include "protocol/backup/restored_order.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/result_origin.h"
 #include "protocol/lambda/run.h"
 #include "protocol/map/takeover.h"
-#include "protocol/restored_order.h"
 
 #define PAGE_RECORDS     1000u
 #define PATIENCE_MS      60000u /* without an answer of any shard, where the caller names no time: values may be large */

@@ -4,11 +4,11 @@
 
 #include "client/admin/mirror.h"
 #include "gateway/service/backup/archive__.h"
+#include "protocol/backup/restored_losses.h"
+#include "protocol/backup/restored_order.h"
 #include "protocol/lambda/restored.h"
 #include "protocol/large.h"
 #include "protocol/map/shared_pools.h"
-#include "protocol/restored_losses.h"
-#include "protocol/restored_order.h"
 
 /* Room for the header of a block, whose body is appended next. */
 size_t archive__block_open(struct emit *out)

@@ -1,4 +1,4 @@
-/* The readings that a listing carries before late and out-of-order versions; see protocol/restored_order.h. */
+/* The readings that a listing carries before late and out-of-order versions; see protocol/backup/restored_order.h. */
 #include <string.h>
 
 #include "gateway/service/backup/archive__.h"

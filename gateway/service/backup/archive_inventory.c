@@ -6,7 +6,7 @@
 #include "core/base/panic.h"
 #include "gateway/service/backup/archive__.h"
 #include "gateway/service/call.h"
-#include "protocol/inventory.h"
+#include "protocol/backup/inventory.h"
 
 struct archive_inventory {
     struct service_call call; /* with the subject of the backup's caller, who may read all keys */

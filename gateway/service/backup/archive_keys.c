@@ -19,8 +19,8 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "gateway/service/backup/archive__.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/map/shared_pools.h"
-#include "protocol/restored_losses.h"
 
 #define PAGE_VERSIONS  4096U
 #define CLOCK_ERROR_NS (2 * HLC_AHEAD_MAX_NS) /* between the leaders of the map and of a shard */

@@ -14,9 +14,9 @@
 
 #include "client/admin/mirror.h"
 #include "gateway/service/backup/archive__.h"
-#include "protocol/backdated.h"
-#include "protocol/hex.h"
-#include "protocol/lambda/lambda_pins.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
+#include "protocol/text/hex.h"
 
 #define SEARCHED_VERSIONS 10000U /* of a key, from its latest one back */
 

@@ -8,7 +8,7 @@
 #include "client/lambda/waiting.h"
 #include "core/base/panic.h"
 #include "gateway/service/backup/archive.h"
-#include "protocol/restored_order.h"
+#include "protocol/backup/restored_order.h"
 
 enum sluice_status archive_versions(const struct backup_block *block, const void *body, uint64_t cut_ns,
                                     struct sluice_version **out, const char **why)

@@ -9,10 +9,10 @@
 #include "core/base/clock.h"
 #include "gateway/service/backup/archive__.h"
 #include "protocol/lambda/author.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
 #include "protocol/lambda/checkpoint.h"
-#include "protocol/lambda/lambda_pins.h"
+#include "protocol/lambda/options/permissions.h"
 #include "protocol/lambda/parked.h"
-#include "protocol/lambda/permissions.h"
 #include "protocol/map/rename.h"
 
 #define EVENTS_MAX       100000U /* of one lambda */

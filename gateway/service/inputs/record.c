@@ -7,8 +7,8 @@
 #include <sys/param.h>
 
 #include "client/admin/mirror.h"
-#include "protocol/hex.h"
 #include "protocol/map/map.h"
+#include "protocol/text/hex.h"
 
 #define JSON_TYPE "application/json"
 

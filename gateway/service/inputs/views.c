@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/prometheus.h"
+#include "core/base/metrics/prometheus.h"
 #include "gateway/service/inputs/table.h"
 
 #define WARNINGS_MAX 20U /* about notices; one full pool can fail those of all inputs */

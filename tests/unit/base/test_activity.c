@@ -1,7 +1,7 @@
 /* When background work counts as stalled. */
 #include <criterion/criterion.h>
 
-#include "core/base/activity.h"
+#include "core/base/metrics/activity.h"
 
 static struct activities table = {.stall_ns = 30};
 

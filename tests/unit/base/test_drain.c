@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 
 #include "core/base/clock.h"
-#include "core/base/drain.h"
+#include "core/base/metrics/drain.h"
 
 #define MS NS_PER_MS
 

@@ -2,7 +2,7 @@
 #include <criterion/criterion.h>
 #include <sys/resource.h>
 
-#include "core/base/files.h"
+#include "core/base/system/files.h"
 
 static void set_limit(rlim_t soft, rlim_t hard)
 {

@@ -1,6 +1,6 @@
 #include <criterion/criterion.h>
 
-#include "core/base/latency.h"
+#include "core/base/metrics/latency.h"
 
 Test(latency, a_bucket_includes_its_upper_bound)
 {

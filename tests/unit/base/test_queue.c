@@ -6,8 +6,8 @@
 #include <time.h>
 
 #include "core/base/clock.h"
-#include "core/base/queue.h"
 #include "core/base/random.h"
+#include "core/base/system/queue.h"
 #include "tests/unit/seed.h"
 
 static struct queue *create(uint32_t capacity)

@@ -796,7 +796,7 @@ Test(write, more_than_may_be_in_flight_is_busy_and_closing_answers_all)
     }
 }
 
-#include "client/lambda/runs.h"
+#include "client/lambda/runs/runs.h"
 
 Test(write, effects_and_cursors_carry_the_identity_that_they_are_given)
 {

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "core/cluster/cluster.h"
-#include "protocol/lambda/stages.h"
+#include "protocol/lambda/graph/stages.h"
 #include "tests/unit/cluster/applied.h"
 
 __attribute__((format(printf, 1, 2))) static enum sluice_status change(const char *format, ...)

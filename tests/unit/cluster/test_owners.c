@@ -7,7 +7,7 @@
 
 #include "core/cluster/changes.h"
 #include "core/cluster/cluster.h"
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
 
 #define BY_A ",'by':{'admin':['a/'],'write':['a/'],'read':[]}"
 #define BY_B ",'by':{'admin':['b/'],'write':['b/'],'read':[]}"

@@ -12,9 +12,9 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/files.h"
 #include "core/base/log/log.h"
 #include "core/base/memory/buf.h"
+#include "core/base/system/files.h"
 
 #define ANSWER_TIMEOUT_MS 20000
 

@@ -5,7 +5,7 @@
 #include <pthread.h>
 
 #include "gateway/gateway.h"
-#include "tests/unit/gateway/fake_sluice.h"
+#include "tests/unit/gateway/fakes/fake_sluice.h"
 
 #define PATIENCE_MS 30000 /* for what comes at once where nobody else needs the machine */
 

@@ -5,7 +5,7 @@
 
 #include "core/base/random.h"
 #include "gateway/text/emit.h"
-#include "protocol/base64.h"
+#include "protocol/text/base64.h"
 #include "tests/unit/seed.h"
 
 static void expect_text(struct emit *self, const char *expected)

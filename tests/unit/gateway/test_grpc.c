@@ -14,7 +14,7 @@
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
 #include "gateway/gateway.h"
-#include "tests/unit/gateway/fake_sluice.h"
+#include "tests/unit/gateway/fakes/fake_sluice.h"
 #include "tests/unit/gateway/grpc_client.h"
 #include "tests/unit/gateway/grpc_order.h"
 

@@ -3,7 +3,7 @@
 
 #include "gateway/text/parse.h"
 #include "gateway/text/parse_date.h"
-#include "protocol/base64.h"
+#include "protocol/text/base64.h"
 
 static bool percent(const char *text, char out[64])
 {

@@ -5,7 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "gateway/http/send_ring.h"
+#include "gateway/http/common/send_ring.h"
 
 enum state { OPEN, FULL, CLOSED, STATES };
 

@@ -12,8 +12,8 @@
 #include "api/sluice.h"
 #include "core/base/clock.h"
 #include "core/base/log/log.h"
-#include "node/metrics.h"
 #include "node/node.h"
+#include "node/status/metrics.h"
 #include "protocol/map/map.h"
 
 #define NODES_MAX   4

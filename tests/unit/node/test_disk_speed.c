@@ -1,6 +1,6 @@
 #include <criterion/criterion.h>
 
-#include "node/disk_speed.h"
+#include "node/disk/disk_speed.h"
 
 static struct disk_speed disk;
 static struct latency syncs;

@@ -1,6 +1,6 @@
 #include <criterion/criterion.h>
 
-#include "protocol/duration.h"
+#include "protocol/text/duration.h"
 
 #define SECOND UINT64_C(1000000000)
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/lambda/graph.h"
+#include "protocol/lambda/graph/graph.h"
 
 static char error[GRAPH_ERROR_BYTES];
 

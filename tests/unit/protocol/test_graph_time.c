@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 #include <jansson.h>
 
-#include "protocol/lambda/graph_time.h"
+#include "protocol/lambda/graph/graph_time.h"
 
 #define MS UINT64_C(1000000)
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "protocol/lambda/health.h"
+#include "protocol/lambda/graph/health.h"
 
 #define NODE(recent) "{'recent': {'window_ns': 30e9, 'workers': 2, " recent "}}"
 #define IDLE         NODE("'running': 0")

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "protocol/lambda/permissions.h"
+#include "protocol/lambda/options/permissions.h"
 #include "protocol/wire.h"
 
 static char error[PERMISSIONS_ERROR_BYTES];

@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "protocol/size.h"
+#include "protocol/text/size.h"
 
 Test(size, units_are_binary_unless_they_are_si_symbols)
 {

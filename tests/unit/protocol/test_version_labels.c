@@ -2,8 +2,8 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "protocol/backdated.h"
-#include "protocol/corrections.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/event_time/corrections.h"
 #include "protocol/stored_type.h"
 
 static const char *error_of(const char *text)

@@ -3,7 +3,7 @@
 
 #include "core/shard/retention/backfills.h"
 #include "protocol/lambda/author.h"
-#include "protocol/lambda/lambda_pins.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
 #include "tests/unit/shard/small.h"
 
 static char root[] = "", name[] = "detect", leader[] = "leader", cursor[MAP_LAMBDA_NAME_BYTES_MAX + 1];

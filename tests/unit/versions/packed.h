@@ -5,7 +5,7 @@
 #include "core/base/random.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/versions__.h"
-#include "tests/sim/value_disk.h"
+#include "tests/sim/platform/value_disk.h"
 #include "twin.h"
 
 #define KEYS        100u

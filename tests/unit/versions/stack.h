@@ -4,7 +4,7 @@
 
 #include "core/versions/cold/store__.h"
 #include "disk.h"
-#include "tests/sim/value_disk.h"
+#include "tests/sim/platform/value_disk.h"
 #include "twin.h"
 
 #define STACK_GROUPS      3u

@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/base/yield.h"
+#include "core/base/system/yield.h"
 #include "core/versions/cold/store__.h"
 #include "twin.h"
 

@@ -1,0 +1,253 @@
+/* Finds a lambda's earlier results for a range, and withdraws them. For each key among its outputs:
+ *
+ * 1. List the readings that may be such results, and those near them.
+ * 2. Ask who has written each, and for which origin.
+ * 3. Join the results that no other reading separates into one withdrawal.
+ *
+ * Invariant: no withdrawal covers the event time of a listed reading that is kept. */
+#include <jansson.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "core/base/panic.h"
+#include "node/lambda/backfill/replacer__.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/map/shared_pools.h"
+
+#define WITHDRAWALS_MAX 64U /* of one key */
+#define SPARE_VERSIONS  8U  /* that withdrawals and restatements may add to a key */
+
+struct reading {
+    uint64_t event_time, time, version;
+    bool is_copy, is_restored;
+    enum { KEPT, STALE, UNKNOWN } kind; /* UNKNOWN: it is stale if the key is the lambda's */
+};
+
+struct survey {
+    struct replacer *replacer;
+    const char *key;
+    bool after_run;
+    struct bytes readings;
+    uint64_t uncounted; /* versions that take the extra room of a count limit */
+    bool is_own;        /* the lambda has provably written the key */
+    enum sluice_status status;
+};
+
+/* Followed by the key and its NUL. */
+struct planned {
+    struct withdrawn_range range;
+    size_t key_size;
+};
+
+/* --- The readings --- */
+
+static bool has_label(const struct sluice_object *object, const char *name)
+{
+    return labels_have(object->labels, object->labels_size, name);
+}
+
+/* From the newest down. No result is committed long before its event's time. */
+static bool add_reading(void *arg, const struct sluice_object *object)
+{
+    struct survey *self = arg;
+    const struct reading reading = {.event_time = object->object_time_ns,
+                                    .time = object->time_ns,
+                                    .version = object->version,
+                                    .is_copy = has_label(object, RESTATED_LABEL) || has_label(object, REINSTATED_LABEL),
+                                    .is_restored = object->restored};
+    self->uncounted += has_label(object, BACKDATED_LABEL) || has_label(object, REPLACES_LABEL);
+    if (object->time_ns + BACKDATED_LIVE_NS < self->replacer->ranges.results.from)
+        return false;
+    if (!has_label(object, SUPERSEDED_LABEL) && object->object_time_ns != WITHDRAWAL_TIME)
+        self->status = bytes_append(&self->readings, &reading, sizeof(reading));
+    return self->status == SLUICE_OK;
+}
+
+static bool is_named(const struct map_lambda *lambda, const char *name)
+{
+    return strcmp(name, lambda->name) == 0 || strcmp(name, map_lambda_first_name(lambda)) == 0;
+}
+
+/* A result without an event time of its own may have been committed long after its event. */
+static enum sluice_status classify(struct survey *self, struct reading *reading, bool is_newest)
+{
+    struct replacer *replacer = self->replacer;
+    const struct replace_ranges *ranges = &replacer->ranges;
+    const bool is_old = !self->after_run || reading->time <= replacer->lambda->background.to_ns;
+    const bool is_within = is_old && withdrawn_range_has(ranges->results, reading->event_time);
+    const bool may_be = is_within ||
+                        (is_old && reading->event_time == reading->time && reading->time >= ranges->origins.from) ||
+                        (is_old && reading->event_time == ranges->results.to + 1);
+    struct version_writer writer;
+    if (!may_be && !is_newest)
+        return SLUICE_OK;
+    const enum sluice_status status = reading->is_restored || reading->is_copy
+                                          ? SLUICE_GONE
+                                          : replacer__writer(replacer, self->key, reading->version, &writer);
+    if (status != SLUICE_OK) {
+        reading->kind = is_within ? UNKNOWN : KEPT;
+        return status == SLUICE_CLOSED ? status : SLUICE_OK;
+    }
+    const bool is_own = is_named(replacer->lambda, writer.lambda);
+    self->is_own |= is_own;
+    if (!may_be || (writer.author.flags & (WIRE_AUTHOR_RUN | WIRE_AUTHOR_EARLY_RUN)) == 0 ||
+        (writer.lambda[0] != '\0' && !is_own) || (writer.evidence_flags & EVIDENCE_TRIGGER) != 0)
+        return SLUICE_OK;
+    const bool by_origin =
+        (writer.evidence_flags & EVIDENCE_BATCH) == 0 && (writer.author.flags & WIRE_AUTHOR_RUN) != 0;
+    if (by_origin ? withdrawn_range_has(ranges->origins, writer.author.origin.object_time) : is_within)
+        reading->kind = is_own ? STALE : UNKNOWN;
+    if (reading->kind != KEPT && (writer.author.flags & WIRE_AUTHOR_PATCH) != 0)
+        return replacer__refuse(replacer, "it builds %.200s with patches, so each result depends on all earlier ones",
+                                self->key);
+    return SLUICE_OK;
+}
+
+/* --- Whose key it is --- */
+
+/* The size of the lambda's output that begins the key, plus 1; 0: none does. */
+static size_t claim_of(const struct map_lambda *lambda, const char *key)
+{
+    for (size_t i = 0; i < json_array_size(lambda->outputs); i++) {
+        const json_t *entry = json_array_get(lambda->outputs, i);
+        if (strncmp(key, json_string_value(entry), json_string_length(entry)) == 0)
+            return json_string_length(entry) + 1;
+    }
+    return 0;
+}
+
+/* For versions that do not name their writer. NOT_FOUND: they are another lambda's. */
+static enum sluice_status check_owner(const struct survey *self)
+{
+    const struct map *map = self->replacer->map;
+    const size_t own = claim_of(self->replacer->lambda, self->key), whole = strlen(self->key) + 1;
+    size_t others = 0;
+    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
+        if (each != self->replacer->lambda)
+            others = MAX(others, claim_of(each, self->key));
+    if (others != whole && (self->is_own || own == whole))
+        return SLUICE_OK;
+    if (!self->is_own && others > own)
+        return SLUICE_NOT_FOUND;
+    return replacer__refuse(self->replacer,
+                            "%.200s has versions from a backup or an earlier release, which may be another writer's; "
+                            "withdraw them yourself if they are results",
+                            self->key);
+}
+
+/* --- The withdrawals --- */
+
+/* An old event's result finds no place below a deletion, or in a history that is full. */
+static enum sluice_status check_room(const struct survey *self, uint64_t stale, bool is_deleted)
+{
+    struct replacer *replacer = self->replacer;
+    const struct map_pool *pool = map_pool_of(replacer->map, self->key, strlen(self->key));
+    const uint64_t limit = pool != NULL ? map_key_limits(pool, self->key, strlen(self->key)).count : 0;
+    const bool is_full = limit > 1 && stale + 2 * self->uncounted + SPARE_VERSIONS > limit;
+    if (self->after_run || replacer->ranges.origins.to == REPLACE_NO_END || (!is_deleted && !is_full))
+        return SLUICE_OK;
+    return replacer__refuse(replacer, "%.200s %s, so its later results must be replaced too; leave out --to", self->key,
+                            is_deleted ? "is deleted" : "has too little room under its count limit");
+}
+
+static int by_event_time(const void *left, const void *right)
+{
+    const struct reading *a = left, *b = right;
+    return (a->event_time > b->event_time) - (a->event_time < b->event_time);
+}
+
+static enum sluice_status add_planned(const struct survey *self, struct withdrawn_range range, struct bytes *out)
+{
+    ASSERT(range.from != 0 && range.from <= range.to);
+    const struct planned planned = {.range = range, .key_size = strlen(self->key)};
+    const enum sluice_status status = bytes_append(out, &planned, sizeof(planned));
+    return status != SLUICE_OK ? status : bytes_append(out, self->key, planned.key_size + 1);
+}
+
+/* A withdrawal takes all readings of an event time, so one that is kept protects the others. */
+static enum sluice_status plan_key(struct survey *self, uint64_t kept_time, struct bytes *out)
+{
+    struct reading *all = (struct reading *)(void *)self->readings.data;
+    const size_t count = self->readings.size / sizeof(*all);
+    struct withdrawn_range run = {0};
+    uint32_t planned = 0;
+    enum sluice_status status = SLUICE_OK;
+    qsort(all, count, sizeof(*all), by_event_time);
+    for (size_t i = 0; i < count && status == SLUICE_OK;) {
+        const uint64_t time = all[i].event_time;
+        bool is_stale = time != kept_time;
+        for (; i < count && all[i].event_time == time; i++)
+            is_stale &= all[i].kind != KEPT;
+        if (is_stale)
+            run = (struct withdrawn_range){run.from != 0 ? run.from : time, time};
+        if (run.from == 0 || (is_stale && i < count))
+            continue;
+        status = planned++ < WITHDRAWALS_MAX
+                     ? add_planned(self, run, out)
+                     : replacer__refuse(self->replacer,
+                                        "other readings divide the results in %.200s into more than %u parts; give "
+                                        "the results a key of their own, or choose a shorter range",
+                                        self->key, WITHDRAWALS_MAX);
+        run.from = 0;
+    }
+    return status;
+}
+
+static enum sluice_status survey_key(struct survey *self, struct bytes *out)
+{
+    const struct sluice_history request = {.key = self->key, .key_size = strlen(self->key), .descending = true};
+    enum sluice_status status = replacer__history(self->replacer, request, add_reading, self);
+    struct reading *all = (struct reading *)(void *)self->readings.data;
+    const size_t count = self->readings.size / sizeof(*all);
+    uint64_t stale = 0, unknown = 0, current = 0;
+    status = status == SLUICE_OK ? self->status : status;
+    for (size_t i = 0; i < count && status == SLUICE_OK; i++) {
+        status = classify(self, &all[i], i == 0);
+        stale += all[i].kind != KEPT;
+        unknown += all[i].kind == UNKNOWN;
+    }
+    if (status == SLUICE_OK && unknown > 0)
+        status = check_owner(self);
+    if (status != SLUICE_OK || stale == 0)
+        return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    status = replacer__event_time(self->replacer, self->key, &current);
+    if (status == SLUICE_OK || status == SLUICE_DELETED)
+        status = check_room(self, stale, status == SLUICE_DELETED && current != WITHDRAWAL_TIME);
+    return status != SLUICE_OK ? status : plan_key(self, self->after_run ? 0 : current, out);
+}
+
+enum sluice_status replacer__plan(struct replacer *self, bool after_run, struct bytes *out)
+{
+    const json_t *outputs = self->lambda->outputs;
+    struct bytes keys = {0};
+    enum sluice_status status = SLUICE_OK;
+    for (size_t i = 0; i < json_array_size(outputs) && status == SLUICE_OK; i++) {
+        const json_t *entry = json_array_get(outputs, i);
+        status = replacer__keys(self, (struct slice){json_string_value(entry), json_string_length(entry)}, &keys);
+        status = status == SLUICE_TRIGGER_POOL ? SLUICE_OK : status;
+    }
+    for (size_t at = 0; at < keys.size && status == SLUICE_OK; at += strlen((const char *)keys.data + at) + 1) {
+        struct survey survey = {.replacer = self, .key = (const char *)keys.data + at, .after_run = after_run};
+        status = survey_key(&survey, out);
+        bytes_free(&survey.readings);
+    }
+    bytes_free(&keys);
+    return status;
+}
+
+enum sluice_status replacer__carry_out(struct replacer *self, const struct bytes *plan)
+{
+    enum sluice_status result = SLUICE_OK;
+    struct planned each;
+    for (size_t at = 0; at < plan->size; at += sizeof(each) + each.key_size + 1) {
+        const char *key = (const char *)plan->data + at + sizeof(each);
+        memcpy(&each, plan->data + at, sizeof(each));
+        ASSERT(at + sizeof(each) + each.key_size < plan->size && key[each.key_size] == '\0');
+        const enum sluice_status status = replacer__withdraw(self, key, each.range);
+        if (status == SLUICE_CLOSED)
+            return status;
+        if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
+            result = replacer__refuse(self, "%.120s keeps earlier results: %.200s", key, self->detail);
+    }
+    return result;
+}

@@ -1,0 +1,44 @@
+#include "protocol/event_time/corrections.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "protocol/event_time/backdated.h"
+
+#define RANGE_TEXT_BYTES 48U
+
+bool labels_have(const char *labels, size_t size, const char *name)
+{
+    struct sluice_label label;
+    return sluice_labels_find(labels, size, name, &label);
+}
+
+bool labels_add_name(struct stored_labels *self, const char *name)
+{
+    return stored_labels_add(self, &(struct sluice_label){name, strlen(name), "", 0}) == NULL;
+}
+
+void labels_of_withdrawal(struct withdrawn_range range, struct stored_labels *out)
+{
+    char text[RANGE_TEXT_BYTES];
+    const size_t size = (size_t)snprintf(text, sizeof(text), "%" PRIu64 "-%" PRIu64, range.from, range.to);
+    out->size = 0;
+    (void)labels_add_name(out, BACKDATED_LABEL);
+    (void)stored_labels_add(out, &(struct sluice_label){WITHDRAWS_LABEL, strlen(WITHDRAWS_LABEL), text, size});
+}
+
+bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *out)
+{
+    struct sluice_label label;
+    char text[RANGE_TEXT_BYTES] = "", *end = NULL;
+    if (!sluice_labels_find(labels, size, WITHDRAWS_LABEL, &label) || label.value_size >= sizeof(text))
+        return false;
+    memcpy(text, label.value, label.value_size);
+    out->from = strtoull(text, &end, 10);
+    if (*end != '-')
+        return false;
+    out->to = strtoull(end + 1, &end, 10);
+    return *end == '\0';
+}

@@ -1,0 +1,178 @@
+#include "protocol/lambda/backfill/replace.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+bool replace_set_command(json_t *entry)
+{
+    const char *name, *from, *to;
+    return json_object_get(entry, "obstacle") != NULL ||
+           (json_unpack(entry, "{s:s, s:s, s:s}", "lambda", &name, "from", &from, "to", &to) == 0 &&
+            json_object_set_new(
+                entry, "command",
+                name[0] == '-'
+                    ? json_sprintf("sluice lambda set --from %s --to %s --replace -- %s", from, to, name)
+                    : json_sprintf("sluice lambda set %s --from %s --to %s --replace", name, from, to)) == 0);
+}
+
+static int compare_texts(const json_t *a, const json_t *b, const char *name)
+{
+    return strcmp(json_string_value(json_object_get(a, name)) ?: "", json_string_value(json_object_get(b, name)) ?: "");
+}
+
+/* "0" sorts before any date, and "now" after. */
+static bool extend_entry(json_t *known, const json_t *added)
+{
+    if (compare_texts(added, known, "from") < 0)
+        (void)json_object_set(known, "from", json_object_get(added, "from"));
+    if (compare_texts(added, known, "to") > 0)
+        (void)json_object_set(known, "to", json_object_get(added, "to"));
+    return replace_set_command(known);
+}
+
+bool replace_merge(json_t **all, const json_t *more)
+{
+    for (size_t i = 0; i < json_array_size(more); i++) {
+        json_t *added = json_array_get(more, i), *known = NULL;
+        const json_int_t stage = json_integer_value(json_object_get(added, "stage"));
+        size_t at = 0;
+        *all = *all != NULL ? *all : json_array();
+        for (size_t k = 0; k < json_array_size(*all); k++) {
+            json_t *each = json_array_get(*all, k);
+            if (compare_texts(each, added, "lambda") == 0 &&
+                json_object_get(each, OUTDATED_UNKNOWN) == json_object_get(added, OUTDATED_UNKNOWN))
+                known = each;
+            at += json_integer_value(json_object_get(each, "stage")) <= stage;
+        }
+        if (known != NULL ? !extend_entry(known, added) : json_array_insert(*all, at, added) != 0)
+            return false;
+    }
+    return true;
+}
+
+/* --- Ranges --- */
+
+struct window {
+    uint64_t span, step;
+};
+
+static bool read_window(const struct map_watch *watch, struct window *out)
+{
+    static const char word[] = "window ";
+    char *rest = NULL;
+    if (watch->kind != MAP_WATCH_TIMED || strncmp(watch->pattern, word, strlen(word)) != 0)
+        return false;
+    out->span = strtoull(watch->pattern + strlen(word), &rest, 10);
+    out->step = strtoull(rest, NULL, 10);
+    return out->step != 0 && out->step <= out->span && out->span < REPLACE_NO_END;
+}
+
+/* The event times of all windows that overlap the range. */
+static struct withdrawn_range widen(const struct map_lambda *lambda, struct withdrawn_range range)
+{
+    struct withdrawn_range wide = range;
+    struct window each;
+    for (size_t i = 0; i < lambda->watch_count; i++) {
+        if (!read_window(&lambda->watches[i], &each))
+            continue;
+        const uint64_t first = range.from < each.span ? 1 : ((range.from - each.span) / each.step + 1) * each.step;
+        wide.from = MIN(wide.from, first);
+        wide.to = MAX(wide.to, MIN(range.to - range.to % each.step + each.span - 1, REPLACE_NO_END));
+    }
+    return wide;
+}
+
+bool replace_has_windows(const struct map_lambda *lambda)
+{
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        if (read_window(&lambda->watches[i], &(struct window){0}))
+            return true;
+    return false;
+}
+
+/* A window's origin has its last nanosecond. A restored result has no origin, and at the border of two windows it may
+ * belong to either, so both run. */
+struct replace_ranges replace_ranges_of(const struct map *map, const struct map_lambda *lambda,
+                                        struct withdrawn_range range)
+{
+    const struct withdrawn_range wide = widen(lambda, range);
+    struct replace_ranges self = {.origins = {range.from, wide.to}, .results = wide, .events = wide};
+    if (map->history.cause >= MAP_HISTORY_RESTORED && replace_has_windows(lambda)) {
+        self.results.to = MIN(wide.to + 1, REPLACE_NO_END);
+        self.events = widen(lambda, (struct withdrawn_range){MAX(wide.from - 1, 1), self.results.to});
+    }
+    return self;
+}
+
+/* --- Stages --- */
+
+const char *replace_obstacle(const struct map *map, const struct map_lambda *lambda)
+{
+    if (lambda->watch_count == 0)
+        return "runs only as a stage of a graph; name that stage";
+    if (strcmp(lambda->placement, "all") == 0)
+        return "has the placement \"all\", and so no results";
+    for (const struct map_watch *watch = lambda->watches; watch < lambda->watches + lambda->watch_count; watch++) {
+        const size_t size = stages_watch_start(watch);
+        const struct map_pool *pool = size != SIZE_MAX ? map_pool_of(map, watch->pattern, size) : NULL;
+        if (watch->kind == MAP_WATCH_TIMED && !read_window(watch, &(struct window){0}))
+            return "has timers or a fan-in, whose state depends on all earlier events";
+        if (pool != NULL && pool->kind == MAP_POOL_TRIGGER)
+            return "watches a trigger pool, whose events are not stored";
+    }
+    return NULL;
+}
+
+bool replace_follows(const struct map *map, const struct map_lambda *writer, const struct map_lambda *reader)
+{
+    return reader != writer && reader->outputs != NULL && stages_triggers(writer, reader) &&
+           !stages_reaches(map, reader, writer);
+}
+
+void replace_followers(const struct map *map, const struct map_lambda *writer, bool out[STAGES_LAMBDAS_MAX])
+{
+    for (size_t i = 0; i < MIN(map->lambda_count, STAGES_LAMBDAS_MAX); i++) {
+        if (out[i] || !replace_follows(map, writer, &map->lambdas[i]))
+            continue;
+        out[i] = true;
+        if (replace_obstacle(map, &map->lambdas[i]) == NULL)
+            replace_followers(map, &map->lambdas[i], out);
+    }
+}
+
+size_t replace_depth(const struct map *map, const struct map_lambda *lambda)
+{
+    size_t depth = 0;
+    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
+        depth +=
+            each != lambda && (each->outputs != NULL || each->permissions != NULL) && stages_reaches(map, each, lambda);
+    return depth;
+}
+
+/* --- Finding one --- */
+
+bool replace_covers(const struct map_lambda *lambda, uint64_t event_time, uint64_t time)
+{
+    for (const struct map_background *each = &lambda->background; each != NULL; each = each->next)
+        if (each->replace.phase != REPLACE_NONE && !each->cancelled &&
+            (each->replace.phase == REPLACE_WAITING || time <= each->to_ns) &&
+            withdrawn_range_has(widen(lambda, replace_range(each)), event_time))
+            return true;
+    return false;
+}
+
+const struct map_background *replace_running_for(const struct map *map, const char *key, size_t size, uint64_t to_ns)
+{
+    const struct map_background *found = NULL;
+    for (const struct map_lambda *lambda = map->lambdas; lambda < map->lambdas + map->lambda_count; lambda++) {
+        const struct map_background *each = &lambda->background;
+        /* The nodes learn of a run before their clients do. */
+        const bool runs = each->replace.phase == REPLACE_RUNNING || each->replace.phase == REPLACE_CLEARED;
+        if (runs && !each->cancelled &&
+            (to_ns != 0 ? each->to_ns == to_ns : outputs_cover(lambda->outputs, key, size)) &&
+            (found == NULL || each->to_ns > found->to_ns))
+            found = each;
+    }
+    return found;
+}
