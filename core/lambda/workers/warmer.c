@@ -533,7 +533,7 @@ static void look_again(struct lambda__warmth *warmth)
 
 static void work(struct lambda__warmer *self)
 {
-    struct lambda *lambda = self->lambda;
+    struct lambda *lambda = self->lambda, *former;
     lambda->warmth.blind = !survey(self);
     if (lambda->warmth.blind) {
         memset(self->declared, 0, lambda->warmth.key_count * sizeof(self->declared[0]));
@@ -546,9 +546,8 @@ static void work(struct lambda__warmer *self)
         if (tries)
             try_candidates(self);
         publish(self, tries);
-    } else if (predecessor(lambda) != NULL) {
-        struct lambda *former = lambda_ref(predecessor(lambda));
-        prepare_takeover(self, former);
+    } else if ((former = predecessor(lambda)) != NULL) {
+        prepare_takeover(self, lambda_ref(former));
         lambda_unref(former);
     } else if (has_fallback(lambda)) {
         prepare_start(self);
