@@ -336,7 +336,8 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         .from = from,
         .after = feed->after,
         .unawaited = feed->everywhere,
-        .internal_keys = !background, /* the sink takes what asks for a replay */
+        /* The sink takes what asks for a replay. A backfill that keeps the backlog has the events of a restore. */
+        .internal_keys = !background || feed->backfill.waiting != 0,
         .pattern = feed_pattern,
         .accepts = feed_accepts,
         .needs_origin = feed_needs_origin,

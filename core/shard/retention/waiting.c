@@ -258,13 +258,20 @@ static const struct map_lambda *watcher_of(const struct inquiry *self, const cha
     return NULL;
 }
 
+/* Has the background backfill taken over the events that were waiting at its start? */
+static bool has_backlog(const struct inquiry *self)
+{
+    return self->backfill != NULL && self->lambda->former.after_ns != 0 &&
+           backfill_is_split(self->backfill, self->lambda->registered_ns);
+}
+
 /* Has an earlier restore queued this event for the lambda? */
 static bool is_resumed(const struct inquiry *self, const char *key, size_t size)
 {
     const char *name = map_lambda_first_name(self->lambda);
     const size_t start = strlen(RESUME_PREFIX), end = start + strlen(name);
-    return resume_is_key(key, size) && asked(self, "background") == 0 && size > end && key[end] == '/' &&
-           memcmp(key + start, name, end - start) == 0 &&
+    return resume_is_key(key, size) && (asked(self, "background") == 0 || has_backlog(self)) && size > end &&
+           key[end] == '/' && memcmp(key + start, name, end - start) == 0 &&
            !resume_is_obsolete(key, size, self->map->history.restore.until_ns);
 }
 
@@ -461,7 +468,7 @@ static void tell_events(struct inquiry *self)
     }
     self->backfill = asked(self, "backfill") != 0 ? map_background_find(list, asked(self, "backfill")) : list;
     if (self->backfill != NULL)
-        tell_log(self, self->backfill->from_ns - 1, find_events);
+        tell_log(self, has_backlog(self) ? self->lambda->former.after_ns : self->backfill->from_ns - 1, find_events);
 }
 
 static void tell(struct inquiry *self, const char *ask, const char *lambda)

@@ -299,15 +299,22 @@ def test_after_a_restore_a_cancellation_says_how_to_stop_the_rest(tmp_path):
 
 
 @pytest.mark.deep
-def test_a_plain_backfill_keeps_the_waiting_events_of_a_restore(tmp_path):
-    with Cluster(nodes=1) as source, Empty(nodes=1) as target:
+@pytest.mark.parametrize("manifest", [{}, {"in_order": False}])
+def test_a_plain_backfill_keeps_the_waiting_events_of_a_restore(tmp_path, manifest):
+    with Cluster(nodes=1) as source, Empty(nodes=1) as target, Empty(nodes=1) as third:
         install(source, tmp_path, "rest", 1, stuck="old")
         put(source, "rest/a", b"old")
         source.cli("backup", tmp_path / "backup")
         target.cli("restore", tmp_path / "backup")
         wait_status(target, "rest", lambda now: now["queued"] == 1)
-        target.cli("lambda", "set", "rest", "--from", "now", "--config", '{"edition": 2}')
-        assert runs(target, 2, "rest", 1) == [1]
+        client = sluice.Client(target.url)
+        client.set_lambda("rest", start=time.time_ns(), config={"edition": 3, "stuck": "old"}, **manifest)
+        wait_status(target, "rest", lambda now: now["version"] == 2 and now["failures"] > 0)
+        target.cli("backup", tmp_path / "again")
+        third.cli("restore", tmp_path / "again")
+        for cluster in target, third:
+            sluice.Client(cluster.url).configure_lambda("rest", {"edition": 2})
+            assert runs(cluster, 2, "rest/a", 1) == [1]
 
 
 def test_a_command_does_not_take_an_earlier_cancellation_for_its_own(cluster, tmp_path):
