@@ -6,6 +6,7 @@
 #include "client/lambda/runs/runs__.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/checkpoint.h"
+#include "protocol/lambda/refusals.h"
 
 #define PRUNE_PAUSE_NS (250 * NS_PER_MS)
 
@@ -118,7 +119,7 @@ enum sluice_status run_past__learn(struct run_past *self, uint32_t shard, const 
         memcpy(&commit, body + at, sizeof(commit));
         grown[self->earlier_count++] =
             (struct run_earlier){.event = commit.event, .outbox = commit.outbox, .shard = shard};
-        if (commit.outbox != 0 && run_event_revision(commit.event) > target->held)
+        if (commit.outbox != 0 && commit.outbox != REFUSALS_REPLACED && run_event_revision(commit.event) > target->held)
             target->held = run_event_revision(commit.event);
     }
     qsort(grown, self->earlier_count, sizeof(*grown), earlier_order);
@@ -140,7 +141,15 @@ const struct run_earlier *run_past__find(const struct run_past *self, uint64_t e
         else
             high = middle;
     }
-    return low < self->earlier_count && self->earlier[low].event == event ? &self->earlier[low] : NULL;
+    if (low == self->earlier_count || self->earlier[low].event != event)
+        return NULL;
+    const struct run_earlier *first = &self->earlier[low], *end = self->earlier + self->earlier_count;
+    if (first->outbox != REFUSALS_REPLACED)
+        return first;
+    for (const struct run_earlier *other = first + 1; other < end && other->event == event; other++)
+        if (other->shard == first->shard)
+            return other;
+    return first;
 }
 
 struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_command_kind kind, uint32_t flags,

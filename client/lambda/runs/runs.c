@@ -9,6 +9,7 @@
 #include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/outbox.h"
 #include "protocol/lambda/parked_retry.h"
+#include "protocol/lambda/refusals.h"
 
 /* A larger outbox goes to a disk if it can. In memory it could take the budget that its own writes need. */
 #define VOLATILE_OUTBOX_BYTES_MAX (8u << 20)
@@ -107,7 +108,7 @@ static uint32_t common_shard(const struct sluice_client *client, const void *out
     return common == NULL ? 0 : common->id;
 }
 
-static void finished_earlier(void *arg, const struct sluice_answer *answer)
+static void last_step_done(void *arg, const struct sluice_answer *answer)
 {
     struct commit_job *self = ((struct waiter *)arg)->job;
     free(arg);
@@ -115,6 +116,18 @@ static void finished_earlier(void *arg, const struct sluice_answer *answer)
         return;
     self->waiter = NULL;
     finish(self, answer->status);
+}
+
+static void store_record(struct commit_job *self)
+{
+    const struct sluice_call call = call_of(self);
+    self->waiter = calloc(1, sizeof(*self->waiter));
+    if (self->waiter == NULL) {
+        finish(self, SLUICE_MEMORY);
+        return;
+    }
+    self->waiter->job = self;
+    run__write(self->job.client, &call, &self->commit->writes[0], last_step_done, self->waiter);
 }
 
 /* The run's writes follow those of runs that the caller may finish later, as after a change of the order. */
@@ -128,7 +141,7 @@ static void finish_in_order(struct commit_job *self, uint32_t shard)
     }
     self->waiter->job = self;
     sluice__run_finish(self->job.client, &call, &(struct run_writer){.shard = shard, .revision = self->revision},
-                       finished_earlier, self->waiter);
+                       last_step_done, self->waiter);
 }
 
 static void outbox_read(struct ask *ask, const struct reply *reply)
@@ -180,7 +193,10 @@ static bool looks_back(struct commit_job *self, const struct run_past *past)
     const struct run_earlier *earlier = run_past__find(past, commit->covered != 0 ? commit->covered : commit->event);
     if (earlier == NULL && commit->covered == 0 && !finished)
         return false;
-    if (earlier == NULL || earlier->outbox == 0 || removed(self->job.client, earlier->shard)) {
+    /* An outbox can outlast the commit that has replaced it, but only once its event is finished. */
+    if (earlier == NULL || earlier->outbox == 0 || earlier->outbox == REFUSALS_REPLACED ||
+        (finished && commit->covered == 0) || run_event_revision(earlier->event) <= past->cursor ||
+        removed(self->job.client, earlier->shard)) {
         commit->preceded = true;
         finish(self, SLUICE_OK);
         return true;
@@ -225,16 +241,17 @@ static struct wire_run *header_make(const struct run_commit *commit, bool with_f
     const struct lambda_write *writes = commit->writes + first;
     size_t count = commit->feed.generation == 0 ? 0 : commit->write_count - first;
     size_t outbox_size = outbox_write(writes, count, &commit->earlier, NULL);
+    const size_t checks = refusals_is_request(commit) ? 0 : commit->state_count;
     const struct wire_run fields = {.outbox_size = (uint32_t)outbox_size,
                                     .flags = WIRE_RUN_COMMITS | (commit->covers ? WIRE_RUN_COVERS : 0),
-                                    .check_count = (uint32_t)commit->state_count,
+                                    .check_count = (uint32_t)checks,
                                     .feed = commit->feed.id,
                                     .generation = commit->feed.generation,
                                     .settled = commit->feed.settled,
                                     .origin = commit->origin};
     const struct run_head head = run_head__make(fields, commit->feed.map_stamp, commit->oldest, commit->link);
     size_t size = head.run.size + evidence_size(evidence) + wire_pad(outbox_size);
-    for (size_t i = 0; i < commit->state_count; i++)
+    for (size_t i = 0; i < checks; i++)
         size += sizeof(struct wire_check) + wire_pad(commit->states[i].key_size);
     struct wire_run *run = calloc(1, size);
     if (run == NULL)
@@ -242,7 +259,7 @@ static struct wire_run *header_make(const struct run_commit *commit, bool with_f
     run_head__put(&head, evidence, run);
     uint8_t *at = (uint8_t *)run + run->size;
     run->size = (uint32_t)size;
-    for (size_t i = 0; i < commit->state_count; i++) {
+    for (size_t i = 0; i < checks; i++) {
         const struct run_state *state = &commit->states[i];
         const struct wire_check check = {.version = state->version, .key_size = (uint32_t)state->key_size};
         memcpy(at, &check, sizeof(check));
@@ -287,6 +304,16 @@ static void own_written(struct commit_job *self, const struct sluice_answer *ans
     job__finish(&self->job, answer->status, answer->detail);
 }
 
+/* A record that is too large for an outbox is stored all the same. */
+static void refusals_committed(struct commit_job *self, const struct sluice_answer *answer)
+{
+    if (answer->status != SLUICE_OK && !run_write_refused(answer->status)) {
+        job__fail(&self->job, answer->status, answer->detail);
+        return;
+    }
+    store_record(self);
+}
+
 static void written(void *arg, const struct sluice_answer *answer)
 {
     const struct waiter waiter = *(struct waiter *)arg;
@@ -294,7 +321,10 @@ static void written(void *arg, const struct sluice_answer *answer)
     if (waiter.job == NULL)
         return;
     waiter.job->waiter = NULL;
-    (waiter.with_first ? first_written : own_written)(waiter.job, answer);
+    if (refusals_is_request(waiter.job->commit))
+        refusals_committed(waiter.job, answer);
+    else
+        (waiter.with_first ? first_written : own_written)(waiter.job, answer);
 }
 
 /* The changes of state, or a command that only commits. */
@@ -321,7 +351,8 @@ static void write_own(struct commit_job *self, struct write__identity *as)
             (struct sluice_operation){.kind = SLUICE_PUT, .key = "run", .key_size = 3};
     }
     as->client = run_own_client(commit->feed.id);
-    as->sequence = run_sequence(commit->event, RUN_OWN_COMMIT_INDEX);
+    as->sequence =
+        run_sequence(commit->event, refusals_is_request(commit) ? REFUSALS_COMMIT_INDEX : RUN_OWN_COMMIT_INDEX);
     as->watermark = commit->watermark;
     write__as(self->job.client, &request, as, written, self->waiter);
 }
@@ -384,12 +415,19 @@ static void advance(struct job *job)
         status = run_past__of(job->client, &commit->feed, &past);
     if (status == SLUICE_OK && past != NULL && commit->inherited && !commit->first_sent && looks_back(self, past))
         return;
+    if (status == SLUICE_OK && past == NULL && refusals_is_request(commit)) {
+        store_record(self);
+        return;
+    }
     if (status != SLUICE_OK || !needs_commit(commit)) {
         finish(self, status);
         return;
     }
     bool with_first = first_commits(commit, job->client->map);
-    uint32_t shard = shard_of(self, with_first);
+    /* The outbox to replace may be an earlier generation's. */
+    const struct run_earlier *earlier = refusals_is_request(commit) ? run_past__find(past, commit->event) : NULL;
+    uint32_t shard =
+        earlier != NULL && !removed(job->client, earlier->shard) ? earlier->shard : shard_of(self, with_first);
     struct run_target *target = past == NULL ? NULL : run_past__target(past, shard);
     if (!with_first && !commit->alone && commit->link.client != 0) /* its predecessor is in another shard */
         finish(self, SLUICE_CONFLICT);

@@ -10,7 +10,7 @@
 #define LAMBDA__DISTRUST_LOADS 64U /* after a conflict: another node probably writes the name too */
 
 /* In the sequence of run_own_client. The record of a parked event has index 0. */
-enum { LAMBDA__INDEX_SETTLED = 1, LAMBDA__INDEX_REFUSALS = RUN_OWN_COMMIT_INDEX + 1 };
+enum { LAMBDA__INDEX_SETTLED = 1 };
 
 struct lambda__request {
     struct lambda__item item;      /* first: its response comes through the intake */

@@ -2,8 +2,8 @@
  *
  * The run has committed, and its other effects are applied, so it must not run again. Its event therefore gets a record
  * (protocol/lambda/parked.h) with those writes as an outbox, which a replay sends in place of a run. The record is the
- * result's last write, so the cursor passes the event only once it is stored. Its identity derives from the run's, and
- * a leader that takes the run over and meets the same refusals stores no second record. */
+ * result's last write, so the cursor passes the event only once it is stored. It is committed before it is
+ * written (protocol/lambda/refusals.h), so a leader that takes the run over sends either the writes or the record. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +11,7 @@
 #include "core/lambda/commit/commit__.h"
 #include "protocol/lambda/outbox.h"
 #include "protocol/lambda/parked.h"
+#include "protocol/lambda/refusals.h"
 #include "protocol/text/hex.h"
 
 /* In hexadecimal, and with the rest of the record, they have to fit into one value. */
@@ -146,7 +147,7 @@ bool lambda__refusals_record(struct lambda__event *event)
         return false;
     *effect = (struct lambda__effect){.purpose = LAMBDA__REFUSALS,
                                       .client = run_own_client(feed->client),
-                                      .sequence = run_sequence(number, LAMBDA__INDEX_REFUSALS),
+                                      .sequence = run_sequence(number, REFUSALS_RECORD_INDEX),
                                       .key = key,
                                       .key_size = strlen(key),
                                       .content_type = PARKED_TYPE,

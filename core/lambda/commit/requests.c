@@ -266,9 +266,43 @@ static struct run_request *request_init(struct lambda__event *event, struct lamb
     return &self->request;
 }
 
+static struct lambda__request *refusals_request(struct lambda__event *event, struct lambda__effect *record)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    struct lambda__outbox *outbox = &event->outbox;
+    if (record->request == NULL)
+        record->request = lambda__arena_take(&outbox->arena, sizeof(*record->request) + sizeof(struct lambda_write) +
+                                                                 sizeof(struct run_state));
+    if (record->request == NULL)
+        return NULL;
+    struct run_request *request = request_init(event, &record->request, RUN_REQUEST_COMMIT, 2 * record->value_size);
+    struct lambda_write *write = (void *)(record->request + 1);
+    struct run_state *state = (void *)(write + 1);
+    record->request->effect = record;
+    lambda__write_fill(event, record, write);
+    write->oldest = is_oldest(event);
+    if (outbox->states != NULL)
+        *state = (struct run_state){.key = outbox->states->stored, .key_size = strlen(outbox->states->stored)};
+    request->commit = (struct run_commit){.feed = lambda__feed_of(feed, atomic_load(&feed->durable)),
+                                          .event = run_sequence_event(record->sequence),
+                                          .watermark = write->watermark,
+                                          .oldest = write->oldest,
+                                          .covers = event->batch_end != 0,
+                                          .alone = true,
+                                          .origin = outbox->origin,
+                                          .states = state,
+                                          .state_count = outbox->states != NULL,
+                                          .writes = write,
+                                          .write_count = 1};
+    request->commit.feed.map_stamp = outbox->map_stamp;
+    return record->request;
+}
+
 struct lambda__request *lambda__write_request(struct lambda__event *event, struct lambda__effect *effect,
                                               struct run_link link)
 {
+    if (effect->purpose == LAMBDA__REFUSALS)
+        return refusals_request(event, effect);
     const uint64_t bytes = effect->source != NULL ? event->value_size : effect->value_size;
     struct run_request *request = request_init(event, &effect->request, RUN_REQUEST_WRITE, bytes);
     if (request == NULL)

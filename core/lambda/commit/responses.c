@@ -92,7 +92,7 @@ static void written(struct lambda__event *event, struct lambda__effect *effect, 
     const enum sluice_status status = request->status;
     ASSERT(effect != NULL);
     effect->progress = LAMBDA__UNSENT;
-    if (run_write_out_of_turn(&request->write, status)) {
+    if (request->kind == RUN_REQUEST_WRITE && run_write_out_of_turn(&request->write, status)) {
         fail(event, SLUICE_OK);
     } else if (status != SLUICE_OK && !run_write_refused(status) && (!effect->trigger || status == SLUICE_AGAIN)) {
         fail(event, status);
@@ -143,7 +143,7 @@ void lambda__responded(struct lambda__request *request)
     line->in_flight--;
     line->writes_in_flight -= request->effect != NULL;
     slot->in_flight--;
-    if (request->request.kind == RUN_REQUEST_COMMIT)
+    if (request == event->outbox.request)
         committed(event, request->effect, &request->request);
     else
         written(event, request->effect, &request->request);

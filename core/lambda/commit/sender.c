@@ -113,7 +113,7 @@ static bool launch(struct lambda__event *event, struct lambda__request *request)
         lambda__line_touch(line);
         return false;
     }
-    if (request->request.kind == RUN_REQUEST_COMMIT)
+    if (request == event->outbox.request)
         event->outbox.commit = LAMBDA__IN_FLIGHT;
     if (request->effect != NULL)
         request->effect->progress = LAMBDA__IN_FLIGHT;

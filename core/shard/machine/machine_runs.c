@@ -7,6 +7,7 @@
 #include "core/versions/readings/backdated.h"
 #include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/checkpoint.h"
+#include "protocol/lambda/refusals.h"
 #include "protocol/lambda/waiting.h"
 
 #define FEED_FACT    'g'
@@ -316,6 +317,11 @@ static enum sluice_status release(struct runs *self, const struct wire_command *
     const struct wire_run *run = wire_run_of(command);
     struct runs_feed *feed = self->outboxes == NULL ? NULL : feed_find(self, run->feed);
     enum sluice_status status = SLUICE_OK;
+    if (feed != NULL && refusals_is_commit(run->feed, command->client, command->sequence)) {
+        const uint64_t event = run_sequence_event(command->sequence);
+        return drop_below(self, feed, is_oldest(command, run) ? event : 0, (struct slice){&event, sizeof(event)},
+                          facts);
+    }
     /* Runs commit in any order, so a finished outbox can lie behind an unfinished one. */
     if (feed != NULL && (run->flags & WIRE_RUN_LEDGER) != 0) {
         if ((run->flags & WIRE_RUN_COMMITS) == 0)
@@ -565,23 +571,26 @@ static bool answer_commits(const struct answer_fact *fact)
     return (fact->digest & ((1U << ANSWER_RUN_SHIFT) - 1)) == ANSWER_COMMITS;
 }
 
-static enum sluice_status list_answers(const struct answer *answer, uint64_t settled, struct bytes *out)
+static enum sluice_status list_answers(const struct answer *answer, const struct wire_run *run, struct bytes *out)
 {
     enum sluice_status status = SLUICE_OK;
     for (; answer != NULL && status == SLUICE_OK; answer = answer->next_of_client) {
-        const struct wire_commit commit = {.event = run_sequence_event(answer->id[1])};
-        if (answer_commits(&answer->fact) && run_event_revision(commit.event) > settled)
+        const struct wire_commit commit = {
+            .event = run_sequence_event(answer->id[1]),
+            .outbox = refusals_is_commit(run->feed, answer->id[0], answer->id[1]) ? REFUSALS_REPLACED : 0};
+        if (answer_commits(&answer->fact) && run_event_revision(commit.event) > run->settled)
             status = bytes_append(out, &commit, sizeof(commit));
     }
     return status;
 }
 
-static enum sluice_status list_commits(const struct machine *self, uint64_t client, uint64_t settled, struct bytes *out)
+static enum sluice_status list_commits(const struct machine *self, uint64_t client, const struct wire_run *run,
+                                       struct bytes *out)
 {
     const struct session *session = NULL;
     HASH_FIND(hh, self->sessions, &client, sizeof(client), session);
-    enum sluice_status status = list_answers(session == NULL ? NULL : session->first, settled, out);
-    return status != SLUICE_OK ? status : list_answers(ledger__records(&self->ledgers, client), settled, out);
+    enum sluice_status status = list_answers(session == NULL ? NULL : session->first, run, out);
+    return status != SLUICE_OK ? status : list_answers(ledger__records(&self->ledgers, client), run, out);
 }
 
 enum sluice_status machine_fenced(const struct machine *self, const struct wire_command *command, struct bytes *out)
@@ -594,9 +603,9 @@ enum sluice_status machine_fenced(const struct machine *self, const struct wire_
                                .target_count = feed->target_count};
     enum sluice_status status = bytes_append(out, &head, sizeof(head));
     if (status == SLUICE_OK)
-        status = list_commits(self, run->feed, run->settled, out);
+        status = list_commits(self, run->feed, run, out);
     if (status == SLUICE_OK)
-        status = list_commits(self, run_own_client(run->feed), run->settled, out);
+        status = list_commits(self, run_own_client(run->feed), run, out);
     /* An outbox outlives the answer to its commit, so an event may be listed twice. */
     for (const struct runs_outbox *outbox = feed->first; outbox != NULL && status == SLUICE_OK; outbox = outbox->next) {
         const struct wire_commit commit = {.event = outbox->name.event, .outbox = outbox->name.revision};

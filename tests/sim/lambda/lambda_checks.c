@@ -260,7 +260,21 @@ static bool count_version(void *arg, const struct version *version)
     return true;
 }
 
-/* A run's refused write has exactly one record. False: that is still to come. */
+struct accepted {
+    const uint64_t *field;
+    unsigned count;
+};
+
+static bool count_accepted(void *arg, const struct version *version)
+{
+    struct accepted *self = arg;
+    uint64_t field[RUN_FIELDS];
+    parse(version, field);
+    self->count += memcmp(field, self->field, (RUN_ID + 1) * sizeof(*field)) == 0;
+    return true;
+}
+
+/* A run's refused write has exactly one record, unless it was accepted after all. False: that is still to come. */
 static bool check_refusal(const uint64_t field[RUN_FIELDS], bool complete)
 {
     char key[128];
@@ -269,11 +283,14 @@ static bool check_refusal(const uint64_t field[RUN_FIELDS], bool complete)
                               (unsigned long long)sim_run_feed((uint32_t)field[RUN_STREAM]),
                               (unsigned long long)run_event(field[RUN_REVISION], (uint32_t)field[RUN_OPERATION]));
     sim_run_history(key, (size_t)size, count_version, &records);
-    if (records > 1 || (records == 0 && complete))
-        sim_fail("the refused write of a lambda's event %llu.%llu in stream %llu has %u records",
+    struct accepted accepted = {.field = field};
+    sim_run_history(RUN_REFUSED_KEY, strlen(RUN_REFUSED_KEY), count_accepted, &accepted);
+    const unsigned total = records + accepted.count;
+    if (total > 1 || (total == 0 && complete))
+        sim_fail("the refused write of a lambda's event %llu.%llu in stream %llu has %u records and %u versions",
                  (unsigned long long)field[RUN_REVISION], (unsigned long long)field[RUN_OPERATION],
-                 (unsigned long long)field[RUN_STREAM], records);
-    return records == 1;
+                 (unsigned long long)field[RUN_STREAM], records, accepted.count);
+    return total == 1;
 }
 
 /* Each event shows the effects of one run only, each at most once; with `complete`, all of them. False: some are still

@@ -5,6 +5,7 @@
 #include "core/base/crc.h"
 #include "core/shard/machine/machine_ledger.h"
 #include "protocol/lambda/checkpoint.h"
+#include "protocol/lambda/refusals.h"
 #include "protocol/lambda/trigger_stamp.h"
 
 #define FEED   1000u
@@ -197,6 +198,27 @@ Test(runs, a_large_outbox_is_kept_whole_until_its_event_is_settled)
     cr_assert_eq(machine_outbox(machine, 1, 0).size, 0);
     cr_assert_eq(versions_compact(versions, applied()), SLUICE_OK);
     cr_assert_lt(versions_hot_bytes(versions), empty + 4096);
+}
+
+Test(runs, the_commit_of_refusals_replaces_the_outbox_of_its_event_alone)
+{
+    struct wire_commit commits[4];
+    struct asked asked = {.kind = WIRE_COMMAND_COMMIT, .revision = 6, .outbox_size = 8, .stamp = 1};
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    asked.revision = 7;
+    cr_assert_eq(apply(asked), SLUICE_OK);
+    struct buf *body = command_of(asked);
+    struct wire_command *command = (void *)body->data;
+    command->client = run_own_client(FEED);
+    command->sequence += REFUSALS_COMMIT_INDEX;
+    cr_assert_eq(apply_body(body).status, SLUICE_OK);
+    reload();
+    cr_assert_eq(machine_outbox(machine, 1, 0).size, 8);
+    cr_assert_eq(machine_outbox(machine, 2, 0).size, 0);
+    cr_assert_eq(machine_outbox(machine, 3, 0).size, 8);
+    cr_assert_eq(apply((struct asked){.kind = WIRE_COMMAND_FENCE, .settled = 6, .stamp = 1}), SLUICE_OK);
+    cr_assert_eq(fenced(1, commits).commit_count, 4);
+    cr_assert(commits[2].event == run_event(7, 0) && commits[2].outbox == REFUSALS_REPLACED);
 }
 
 Test(runs, an_unsent_outbox_outlives_the_answer_to_its_commit)

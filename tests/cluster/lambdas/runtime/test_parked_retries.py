@@ -83,6 +83,20 @@ def test_refused_writes_are_parked_and_replayed_alone(cluster):
     assert status(cluster, "doc")["parked_events"] == []
 
 
+def test_a_refused_write_of_a_run_with_state_applies_once(cluster):
+    pool(cluster, "sum/out", kind="trigger")
+    install(cluster, "sum")
+    count = b"n = str(int(context.state.get('n', 0)) + 1); context.state.put('n', n); "
+    put(cluster, "sum/in/a", count + b"out('once')")
+    parked(cluster, "sum")
+    cluster.cli("pool", "rm", "sum/out")
+    put(cluster, "sum/in/b", count + b"out(n)")
+    wait_value(cluster, "sum/out/b", b"2")
+    cluster.cli("lambda", "replay", "sum")
+    parked(cluster, "sum", 0)
+    assert versions(cluster, "sum/out/a") == 1
+
+
 @pytest.mark.deep
 def test_a_refused_put_of_a_trigger_event_is_retried_by_itself(cluster):
     for prefix in "bell/in", "bell/out":
