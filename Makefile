@@ -143,8 +143,9 @@ $(libraries) $(check_library): $(out)/sources
 	$(call say,AR,$@)rm -f $@; $(AR) qcs $@ $(filter %.o,$^)
 
 # One C++ linker for all: RocksDB, RE2 and gRPC are C++ inside. What a program does not use is not linked.
-# Link-time optimization adds calls of the unwinder after the linker has dropped its library.
-link = $(CXX) $(mode) $(LDFLAGS) -pthread -o $@ $(filter %.o,$^) $(filter %.a,$^) -lgcc_s -Wl,--as-needed $(libs) $(LDLIBS)
+# Link-time optimization adds calls of the unwinder after the linker would have dropped its library.
+as_needed := -lgcc_s -Wl,--as-needed
+link = $(CXX) $(mode) $(LDFLAGS) -pthread -o $@ $(filter %.o,$^) $(filter %.a,$^) $(as_needed) $(libs) $(LDLIBS)
 $(out)/sluice: $(call objects,cli)
 $(out)/sluice $(out)/fuzz_mqtt: LDLIBS += -lmosquitto
 $(video_program): $(call objects,video cli/common cli/video)

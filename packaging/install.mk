@@ -44,7 +44,7 @@ $(out)/libsluice.map: client/abi/released.map $(out)/libsluice.symbols
 	printf 'local: *;\n};\n'; } >$@
 $(shared_library): $(out)/libsluice.map $(foreach d,$(shared_folders),$(call library,$(d)))
 	$(call say,LINK,$@)$(CXX) $(mode) $(LDFLAGS) -shared -pthread -o $@ -Wl,-soname,$(soname),-z,defs,--version-script=$< \
-	$$(sed 's/^/-Wl,--require-defined=/' $(out)/libsluice.symbols) $(filter %.o %.a,$^) -Wl,--as-needed $(libs)
+	$$(sed 's/^/-Wl,--require-defined=/' $(out)/libsluice.symbols) $(filter %.o %.a,$^) $(as_needed) $(libs)
 all: $(if $(filter release lto,$(MODE)),$(shared_library))
 
 # --- Link-time optimization ------------------------------------------------------------------------------------------
