@@ -78,7 +78,7 @@ def test_fields_that_apply_allows(section: str) -> None:
 @pytest.mark.parametrize(("heading", "section", "schema", "added", "for_restores"), [
     ("Quotas", "quotas", "QuotaLimits", set(), set()),
     ("Pools", "pools", "Policy", set(), set()),
-    ("Lambdas", "lambdas", "Manifest", {"file", "environment", "sign"}, set()),
+    ("Lambdas", "lambdas", "Manifest", {"file", "environment", "sign"}, {"conventions"}),
     ("Lambda options", "lambdas", "LambdaOptions", set(), set()),
     ("Graphs", "graphs", "Graph", set(), {"identities", "backfilled"}),
     ("Mirrors", "mirrors", "MirrorDefinition", set(), set()),
