@@ -24,7 +24,6 @@ void levels__follow_map(struct node *self, const struct map *map)
         node__fail(self, status, "cannot upgrade the format of the data directory");
         return;
     }
-    if (self->level_seen != 0)
-        LOG_INFO("node", "the cluster works at level %u from now on", map->level);
+    LOG_INFO("node", "the cluster works at level %u%s", map->level, self->level_seen != 0 ? " from now on" : "");
     self->level_seen = map->level;
 }
