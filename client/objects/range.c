@@ -372,25 +372,25 @@ static void include_unordered(const struct range_job *self, struct query *query,
 static bool run_init(struct range_job *self, struct run *run, uint32_t shard, bool restored)
 {
     run->range = self;
-    run->query = query_dup(&(struct query){
-        .kind = QUERY_RANGE,
-        .key = {self->prefix, self->prefix_size},
-        .labels = {self->filter, self->filter_size},
-        .timed = true,
-        .at = self->to,
-        .time_from = MAX(self->last.time, self->from),
-        .time_to = self->to,
-        .values = self->values,
-        .skips_purged = self->job.skips_purged,
-        .with_gaps = self->with_gaps || self->strict,
-        /* What a shard sends beyond the end of the merged page is read again for the next one. */
-        .limit = MIN(self->limit / (uint32_t)self->shard_count + SHARE_EXTRA, self->limit + 1),
-        .range = {.filter = self->where,
-                  .restored = restored,
-                  .skips_purged_later = self->skips_purged_later,
-                  .with_held = self->with_held,
-                  .names_shared = self->names_shared,
-                  .detail = range_detail_of(self->tags_from)}});
+    run->query = query_dup(
+        &(struct query){.kind = QUERY_RANGE,
+                        .key = {self->prefix, self->prefix_size},
+                        .labels = {self->filter, self->filter_size},
+                        .timed = true,
+                        .at = self->to,
+                        .time_from = MAX(self->last.time, self->from),
+                        .time_to = self->to,
+                        .values = self->values,
+                        .skips_purged = self->job.skips_purged,
+                        .with_gaps = self->with_gaps || self->strict,
+                        /* What a shard sends beyond the end of the merged page is read again for the next one. */
+                        .limit = MIN(self->limit / (uint32_t)self->shard_count + SHARE_EXTRA, self->limit + 1),
+                        .range = {.filter = self->where,
+                                  .restored = restored,
+                                  .skips_purged_later = self->skips_purged_later,
+                                  .with_held = self->with_held,
+                                  .names_shared = self->names_shared,
+                                  .detail = range_detail_of(self->tags_from)}});
     if (run->query == NULL)
         return false;
     if (self->with_gaps && restored && !range_filter_is_exact(&self->where))

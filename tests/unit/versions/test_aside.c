@@ -176,7 +176,8 @@ static enum sluice_status merge_damaged(const char *path, bool rests, bool *dama
     cr_assert_eq(status, SLUICE_OK);
     versions_destroy(twin.versions);
     store_close(twin.store);
-    run("for f in $(ls -S %s/*.sst | head -1); do s=$(stat -c %%s $f); printf 'xxxx' | dd of=$f bs=1 seek=$((s / 3)) conv=notrunc "
+    run("for f in $(ls -S %s/*.sst | head -1); do s=$(stat -c %%s $f); printf 'xxxx' | dd of=$f bs=1 seek=$((s / 3)) "
+        "conv=notrunc "
         "2>/dev/null; done",
         path);
     open_twin(&twin, path);
