@@ -44,8 +44,9 @@ common := -I. -I$(out)/gen -MMD -MP -pthread $(mode) $(CPPFLAGS)
 # Unions are hashed, stored and sent whole, but GCC's `{0}` clears only their first member by default.
 whole_unions := $(if $(is_clang),,-fzero-init-padding-bits=unions)
 cflags = -std=gnu23 -D_GNU_SOURCE= $(whole_unions) $(common) $(warnings) $(CFLAGS)
-# Debian's Abseil includes <ciso646>, which warns since C++20.
-cxxflags = -std=gnu++23 $(whole_unions) $(common) $(warnings) -Wno-cpp $(CXXFLAGS)
+# Debian's Abseil includes <ciso646>, which warns since C++20. Without the assertions, std::string calls a function
+# that Debian 12's libstdc++ lacks.
+cxxflags = -std=gnu++23 -D_GLIBCXX_ASSERTIONS $(whole_unions) $(common) $(warnings) -Wno-cpp $(CXXFLAGS)
 libs := -lrocksdb -lmicrohttpd -lgnutls -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzip -lz -lzstd -lre2 -labsl_time -labsl_time_zone -lisal -lssl -lcrypto -linih -lfuse3 -lseccomp -libverbs -lrdmacm -ldl -lpthread -lm $(LDLIBS)
 # For the objects that libsluice.so shares with the programs.
 pic := -fPIC -fno-semantic-interposition

@@ -62,6 +62,13 @@ def test_every_program_has_the_version_of_the_library(prefix):
     assert [run(prefix / "bin" / name, "--version") for name in PROGRAMS] == [f"{name} {version}\n" for name in PROGRAMS]
 
 
+def test_the_programs_load_with_debians_own_cxx_library(prefix):
+    """A newer compiler brings its own, which other machines lack."""
+    debians = [file for file in run("dpkg-query", "--listfiles", "libstdc++6").split() if file.endswith("/libstdc++.so.6")]
+    for file in [*(prefix / "bin").iterdir(), prefix / "lib/libsluice.so"]:
+        assert "not found" not in run("ldd", file, LD_LIBRARY_PATH=os.path.dirname(debians[0]))
+
+
 def test_the_python_package_is_complete_and_has_its_entry_point(prefix):
     (site,) = prefix.glob("lib/python3.*/site-packages")
     assert {file.relative_to(site) for file in site.rglob("*.py")} == {file.relative_to(ROOT / "python") for file in ROOT.glob("python/sluice*/**/*.py")}
