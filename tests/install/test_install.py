@@ -64,9 +64,9 @@ def test_every_program_has_the_version_of_the_library(prefix):
 
 def test_the_programs_load_with_debians_own_cxx_library(prefix):
     """A newer compiler brings its own, which other machines lack."""
-    debians = [file for file in run("dpkg-query", "--listfiles", "libstdc++6").split() if file.endswith("/libstdc++.so.6")]
+    debians = [file for file in run("dpkg-query", "--listfiles", "libstdc++6").split() if re.search(r"/libstdc\+\+\.so\.6\.[\d.]+$", file)]
     for file in [*(prefix / "bin").iterdir(), prefix / "lib/libsluice.so"]:
-        assert "not found" not in run("ldd", file, LD_LIBRARY_PATH=os.path.dirname(debians[0]))
+        assert "not found" not in run("ldd", file, LD_PRELOAD=debians[0])
 
 
 def test_the_python_package_is_complete_and_has_its_entry_point(prefix):
