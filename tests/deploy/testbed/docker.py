@@ -88,7 +88,7 @@ class Docker:
             self("import", self.compiler, tagged, timeout=600)
         self("build", "--build-arg", f"COMPILER={tagged}", "--tag", IMAGE, ROOT, timeout=3600)
         self("image", "prune", "--force")
-        self("builder", "prune", "--force", "--keep-storage", "4GB")
+        self("builder", "prune", "--force", "--keep-storage", "4GB", check=False)  # it fails after an interrupted build
         return self("image", "inspect", "--format", "{{.Id}}", IMAGE).stdout.strip()
 
 
