@@ -39,11 +39,12 @@ def test_a_cursor_of_level_5_stays_valid(released_5):
         assert aggregate(cluster, "step=1mo&time_zone=Asia/Tokyo&increase=true", "increase")[0] == [0, 3]
 
 
-def test_a_cursor_of_level_6_goes_on_counting_glitches_as_resets(released_6):
+def test_a_cursor_of_level_6_that_counted_glitches_as_resets_is_refused(released_6):
     query = "step=1d&increase=true"
     with Released(released_6) as cluster:
         record(cluster, [(f"2024-01-0{day}T12:00:00Z", reading) for day, reading in enumerate([100, 0, 101], 1)])
         cursor = aggregate(cluster, f"{query}&limit=1", "increase")[1]
         upgrade(cluster)
         assert aggregate(cluster, query, "increase")[0] == [0, 0, 1]
-        assert aggregate(cluster, f"{query}&cursor={cursor}", "increase")[0] == [0, 101]
+        refusal = cluster.http().call("GET", f"/v1/aggregates/meter?clock=object&{query}&cursor={cursor}")
+        assert refusal.status == 400 and "begin again" in refusal.json["detail"]
