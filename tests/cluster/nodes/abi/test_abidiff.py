@@ -29,7 +29,8 @@ def probe(tree, output):
     includes = "".join(f'#include "{header}"\n' for header in sorted(tree.glob("api/*.h")) if "lambda" not in header.name)
     text = subprocess.check_output(["cc", f"-I{tree}", "-E", "-P", "-"], input=includes, text=True)
     types = [f"{kind} {name} *type_{name};" for kind, name in re.findall(r"\b(struct|enum) (sluice_\w+) \{", text)]
-    calls = [f"__typeof__({name}) *call_{name};" for name in re.findall(r"\b(sluice_\w+)\(", text)]
+    # A function that takes a type of the wire protocol is internal, and no release has exported it.
+    calls = [f"__typeof__({name}) *call_{name};" for name in re.findall(r"\b(sluice_\w+)\((?![^;{]*struct wire_)", text)]
     subprocess.run(["cc", "-g", "-shared", "-xc", "-", "-o", output], input="\n".join([text, *types, *calls]), text=True, check=True)
     return text
 
