@@ -15,6 +15,7 @@ from .chart import IMAGE
 from .system import ROOT, background, private_network, require, run, wait_for
 
 BASE = "debian:bookworm-slim"
+MICROMAMBA = "mambaorg/micromamba:2"
 BRIDGE = "10.78.0.1"
 MIRROR_PORT = 3142
 
@@ -80,13 +81,18 @@ class Docker:
             self("import", folder / "base.tar", tagged)
         self("tag", tagged, BASE)
 
-    def build(self):
-        """Builds the project's Dockerfile and returns the image's ID."""
-        print(f"building {IMAGE}", flush=True)
+    def import_compiler(self):
+        """Stands in for the image with micromamba: the compiler is installed already, and that program does nothing."""
         tagged = f"localhost/gcc:{self.compiler.stat().st_mtime_ns}"
         if self("image", "inspect", tagged, check=False).returncode != 0:
             self("import", self.compiler, tagged, timeout=600)
-        self("build", "--build-arg", f"COMPILER={tagged}", "--tag", IMAGE, ROOT, timeout=3600)
+        recipe = f"FROM {BASE}\nCOPY --from={tagged} /opt/gcc/ /opt/gcc/\nRUN ln -s /bin/true /usr/local/bin/micromamba\n"
+        self("build", "--tag", MICROMAMBA, "-", input=recipe)
+
+    def build(self):
+        """Builds the project's Dockerfile and returns the image's ID."""
+        print(f"building {IMAGE}", flush=True)
+        self("build", "--tag", IMAGE, ROOT, timeout=3600)
         self("image", "prune", "--force")
         self("builder", "prune", "--force", "--keep-storage", "4GB", check=False)  # it fails after an interrupted build
         return self("image", "inspect", "--format", "{{.Id}}", IMAGE).stdout.strip()
@@ -125,6 +131,7 @@ def engine(logs):
         server = ["-m", "http.server", "--bind", BRIDGE, "--directory", packages, MIRROR_PORT]
         stack.enter_context(background(logs / "mirror.log", sys.executable, *server))
         docker.import_base(folder)
+        docker.import_compiler()
         yield docker
 
 
