@@ -328,9 +328,10 @@ static void detach(int ready, bool has_log)
     int null = open("/dev/null", O_RDWR | O_CLOEXEC);
     (void)setsid();
     (void)!chdir("/");
-    for (int fd = 0; fd < (has_log ? 2 : 3); fd++)
+    for (int fd = 0; null >= 0 && fd < (has_log ? 2 : 3); fd++)
         (void)dup2(null, fd);
-    (void)close(null);
+    if (null >= 0)
+        (void)close(null);
     if (!has_log) {
         stderr = cli_must(fopencookie(NULL, "w", (cookie_io_functions_t){.write = write_syslog}));
         setlinebuf(stderr);

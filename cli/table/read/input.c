@@ -150,17 +150,17 @@ static uint64_t modified_ns(FILE *file)
 FILE *input_open(const struct cli_common *common, const char *path, const char *encoding,
                  struct input_activity *activity)
 {
-    struct input self = {.common = common, .path = path, .encoding = encoding};
-    self.file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-    if (self.file == NULL) {
+    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    struct input self = {.common = common, .path = path, .encoding = encoding, .file = file};
+    if (file == NULL) {
         (void)fail(&self, strerror(errno));
         return NULL;
     }
-    *activity = (struct input_activity){is_being_written(self.file), modified_ns(self.file)};
-    const bool seekable = ftello(self.file) == 0, good = fill(&self) && detect_encoding(&self);
+    *activity = (struct input_activity){is_being_written(file), modified_ns(file)};
+    const bool seekable = ftello(file) == 0, good = fill(&self) && detect_encoding(&self);
     if (good && seekable && self.encoding == NULL)
-        return self.file;
+        return file;
     FILE *out = good ? copy(&self) : NULL;
-    (void)fclose(self.file);
+    (void)fclose(file);
     return out;
 }

@@ -124,7 +124,7 @@ static enum sluice_status take_result(struct sluice_context *context, const uint
             return SLUICE_INTERNAL;
         records[count] = body + at;
     }
-    for (uint64_t used = 0; at < size; at += used) {
+    for (uint64_t used = 0; body != NULL && at < size; at += used) {
         const int result = lambda__effect_take(context, body + at, size - at, &used);
         if (result != 0) /* what no node sends, or no memory */
             return result == SLUICE_LAMBDA_MEMORY ? SLUICE_TOO_LARGE : SLUICE_INTERNAL;
