@@ -180,7 +180,7 @@ def test_the_gate_example_works_survives_a_kill_and_reports_a_camera(kube, tmp_p
              "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
     kube.kubectl("apply", "--filename", "-", input=json.dumps(claim))
     with Gate(tmp_path, machine.HOST_IP, patience_s=600) as gate:
-        gate.edit({"isolation: process": "isolation: process, load_timeout_ms: 60s, deadline_ms: 60s"})  # emulated, Python starts slowly
+        gate.edit({".py,": ".py, load_timeout_ms: 60s, deadline_ms: 60s,"})  # emulated, Python starts slowly
         (gate.folder / "token").write_text(admin_token(kube) + "\n")
         site = ChartSite(kube, gate.folder)
         site.store_secret()
