@@ -195,7 +195,7 @@ def ask(event, context):
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 def test_buffers_and_pins_in_cpp(isolation, tmp_path):
     file = tmp_path / "frames.so"
-    subprocess.run(["c++", "-std=c++17", "-shared", "-fPIC", f"-I{ROOT}", "-o", file, ROOT / "tests/cluster/lambdas/runtime/frames.cc"], check=True)
+    subprocess.run(["c++", "-std=c++17", "-shared", "-fPIC", f"-I{ROOT}", "-o", file, ROOT / "tests/cluster/lambdas/values/frames.cc"], check=True)
     with Cluster(nodes=1) as cluster:
         install_lambda(cluster, "frames", file.read_bytes(), "so", isolation=isolation)
         for size in 0, 5, SIZE:
