@@ -165,16 +165,16 @@ def _join(parts: list[_Part], rows: int) -> Column:
 
 
 def read(source: Source, scan: Scan, row_bytes_max: float = math.inf) -> Table:
-    return parse(() if scan.is_empty else source.scan(scan), row_bytes_max)
+    return parse(() if scan.is_empty else source.scan(scan), row_bytes_max, scan.rows_max or math.inf)
 
 
-def parse(pages: Iterable[bytes | memoryview], row_bytes_max: float = math.inf) -> Table:
+def parse(pages: Iterable[bytes | memoryview], row_bytes_max: float = math.inf, rows_max: float = math.inf) -> Table:
     times = bytearray()
     parts: dict[bytes, list[_Part]] = {b"": []}
     for page in pages:
         before = len(times) // 8
         times += b"".join(_blocks(memoryview(page), before, parts))
-        if len(parts) > MEMBERS_MAX or len(page) > row_bytes_max * (len(times) // 8 - before + 1):
+        if len(parts) > MEMBERS_MAX or len(times) // 8 > rows_max or len(page) > row_bytes_max * (len(times) // 8 - before + 1):
             raise Unsuited
     try:
         columns = {json.loads(name) if name else None: _join(each, len(times) // 8) for name, each in parts.items()}

@@ -114,6 +114,8 @@ class RemoteSource(Source):
         """After a broken connection, repeats only the current page."""
         query: dict[str, object] = {"clock": API_CLOCK[scan.clock], "from": _text(scan.start or None), "to": _text(scan.end), "at": to_text(scan.cut),
                                     "member": scan.member or None, "times_only": scan.times_only or None, "limit": SCAN_ROWS, "cursor": None}
+        if scan.rows_max:
+            query["limit"] = min(scan.rows_max + 1, SCAN_ROWS)
         if scan.step_ns:
             query |= {"step": f"{scan.step_ns}ns", "origin": _text(scan.origin_ns or None), "limit": PAGE_MAX}
         if scan.resets:

@@ -190,8 +190,8 @@ class Packed(Rows):
         return self.versions.ranks > 0
 
 
-def packed(source: Source, scan: Scan, *, deletions: bool) -> Packed:
-    """Reads only the times."""
-    times = _columns.read(source, scan._replace(times_only=True)).times
+def packed(source: Source, scan: Scan, *, deletions: bool, rows_max: int = 0) -> Packed:
+    """Reads only the times. Raises Unsuited beyond `rows_max`, unless that is 0."""
+    times = _columns.read(source, scan._replace(times_only=True, rows_max=rows_max)).times
     times = times if deletions else times[times > 0]
     return Packed.of(History(source, scan), abs(times), times > 0)

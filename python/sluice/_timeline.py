@@ -20,6 +20,8 @@ from .video import _groups
 ROWS_MAX = 10_000_000
 STRIDE_MAX = 999_999  # a larger whole number is probably meant as nanoseconds
 SEEKS_MAX = 8  # up to this many times are looked up one by one
+RUN_SEEKS_MAX = 1024  # the same for a grid in a lambda, whose queries are cheap and whose scans read whole pages
+GRID_DENSITY = 32  # up to this many versions for each instant of a grid, a scan of all is cheaper than a query for each instant
 BACKDATED = "sluice/backdated"
 
 
@@ -149,17 +151,23 @@ class Timeline:
         return first is None or last is None or (len(rows.times) == last.version - first.version + 1 and
                                                  {BACKDATED, "sluice/restated"}.isdisjoint([*first.labels, *last.labels]))
 
+    def _scanned(self, before: list[Object], first: int, last: int, cut: int, rows_max: int = 0) -> Rows | None:
+        """The rows that answer every time from `first` to `last`, if one scan can find them. `before` has the version as of `first`."""
+        with contextlib.suppress(Unsuited, LookupError):
+            start = time_of(before[0], self.clock) if before else first
+            rows = packed(self.source, Scan(self.key, self.clock, start, last, cut), deletions=True, rows_max=rows_max)
+            if self.clock == "event" or self._has_every_state(rows, before, last, cut):
+                return rows
+        return None
+
     def at(self, times: Sequence[int], cut: int) -> Rows:
         seeks = sorted(times) if len(times) <= SEEKS_MAX else [min(times)]
         found = [each for each in (self.edge(time, cut, last=True) for time in seeks) if each is not None]
         if seeks and not (self.clock == "commit" and found and found[0].time_ns <= seeks[0]):
             self._check_kept(seeks[0], cut)
         if len(times) > SEEKS_MAX:
-            with contextlib.suppress(Unsuited, LookupError):
-                start = time_of(found[0], self.clock) if found else seeks[0]
-                rows = packed(self.source, Scan(self.key, self.clock, start, max(times), cut), deletions=True)
-                if self.clock == "event" or self._has_every_state(rows, found, max(times), cut):
-                    return rows.as_of(times)
+            if (rows := self._scanned(found, seeks[0], max(times), cut)) is not None:
+                return rows.as_of(times)
             found += self._changes(seeks[0] + 1, max(times), cut)
         return self._as_of(found, times)
 
@@ -173,6 +181,10 @@ class Timeline:
             if not from_oldest:
                 raise
             return self._as_of(list(self._changes(None, instants[-1], cut)), instants)
+        if len(instants) > (SEEKS_MAX if self.source.remote else RUN_SEEKS_MAX):
+            before = self.edge(instants[0], cut, last=True)
+            if (rows := self._scanned([before] if before else [], instants[0], instants[-1], cut, GRID_DENSITY * len(instants))) is not None:
+                return rows.as_of(instants)
         found = self.source.as_known(cut).sample(self.key, self.clock, instants)
         # By event time, a version that arrived after the cut can hide the one that the cut shows.
         return self.at(instants, cut) if any(each.time_ns > cut for each in found) else self._as_of(found, instants)
