@@ -391,6 +391,7 @@ struct job {
     bool passes_barrier;   /* it is about membership, status or recovery */
     bool skips_purged;     /* see sluice_backup_list */
     bool whole_values;     /* the caller expects the value of every object in the answer */
+    bool has_tags;         /* each object's `epoch` holds a tag or a time instead, as a backup has asked */
     uint8_t expired_cuts;  /* see cut__expired */
     char *name;            /* of what the call is about, where it has one */
     struct timer verdict;  /* answers with `status` at the next occasion */

@@ -178,7 +178,7 @@ void job__answer(struct job *self, const struct sluice_answer *answer)
     /* The answer may lie in the job, so that it is freed after the callback; nobody can find it any more by then. */
     remove_job(self);
     /* The objects are the job's own, and constant only to the user. */
-    for (size_t i = 0; i < answer->object_count; i++)
+    for (size_t i = 0; !self->has_tags && i < answer->object_count; i++)
         history__label(self->client->map, (struct sluice_object *)(uintptr_t)&answer->objects[i], answer->replayed);
     self->done(self->arg, answer);
     if (self->deinit != NULL)

@@ -463,6 +463,7 @@ void sluice__site_list(struct sluice_client *client, const struct sluice_list *r
     if (self == NULL)
         return;
     self->job.skips_purged = true;
+    self->job.has_tags = site.tags_from != 0 || site.readings_at != 0;
     self->scan.written_from = site.written_from;
     self->scan.replaced_by = site.replaced_by;
     self->scan.tags_from = site.tags_from;

@@ -569,6 +569,7 @@ void sluice__site_range(struct sluice_client *client, const struct sluice_range 
     if (self == NULL)
         return;
     self->job.skips_purged = !incremental;
+    self->job.has_tags = tags_from != 0;
     self->tags_from = tags_from;
     self->with_held = true;
     range_begin(self, request, &(struct read_cut){0});

@@ -756,3 +756,36 @@ def test_a_backup_with_lambdas_has_origins_also_after_it_resumes(store, tmp_path
     for lambdas, tagged in ("false", False), ("true", True):
         whole, mark = records(f"lambdas={lambdas}")
         assert [block[4] >= 8 for block in whole] == [tagged] and records(f"cursor={mark}")[0] == whole
+
+
+def origin_tags(folder):
+    """By key and version; 0 where a record has none."""
+    tags = {}
+    for body in (block[64:] for kind, block in blocks(stream_of(folder)) if kind == 2):
+        at = 0
+        while at < len(body):
+            key_size, type_size, flags, value_size, version = struct.unpack_from("<HBBIQ", body, at)
+            key, at = body[at + 32 : at + 32 + key_size].decode(), at + 32 + key_size + type_size
+            tags[key, version] = struct.unpack_from("<Q", body, at)[0] % 2**56 if flags & 0x80 else 0
+            at += 8 if flags & 0x80 else 0
+            at += 2 + struct.unpack_from("<H", body, at)[0] if flags & 0x10 else 0
+            at += value_size + -(at + value_size) % 8
+    return tags
+
+
+def test_a_backup_of_a_restored_store_keeps_every_origin_tag(store, target, tmp_path):
+    """One tag in 512 is as small as a shard's epoch, and so is the 0 of a version without one."""
+    (tmp_path / "join.py").write_text(FAN_IN % 3600)
+    store.works("lambda", "put", tmp_path / "join.py")
+    disable(store, "join")
+    store.put_pool("other", shards=1)
+    store.put("old", "")
+    store.put("in/a", "")
+    batch = json.dumps({"operations": [{"op": "put", "key": f"other/{n}"} for n in range(1000)]})
+    assert all(store.client.call("POST", "/v1/batch", batch).status == 200 for _ in range(5))
+    store.backup("--no-history", tmp_path / "b")
+    restore(target, tmp_path / "b")
+    target.backup("--no-history", tmp_path / "again")
+    tags = origin_tags(tmp_path / "b")
+    assert len(tags) == 5002 and [name for name, tag in tags.items() if tag == 0] == [("old", 1)]
+    assert origin_tags(tmp_path / "again") == tags
