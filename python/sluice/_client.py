@@ -356,6 +356,8 @@ class Client:
         first_name, last_name = ("object_from", "object_to") if clock == "event" else ("from", "to")
         query: dict[str, object] = {"prefix": prefix, first_name: _time.to_text(low) if low else None,
                                     last_name: _time.to_text(high) if high else None, "label": required}
+        if prefix is not None and values:
+            query, limit = yield from self._source.small_changes(query, limit)
         for retries in reversed(range(HISTORY_ATTEMPTS)):
             if key is not None:
                 found = self._source.history(key, clock, low, high, descending=descending, limit=limit, labels=required)
@@ -367,7 +369,7 @@ class Client:
                 break
             except Gone:
                 # Retention can remove the oldest versions before their values are read. Without a start, that leaves no gap.
-                if start is not None or not retries:
+                if start is not None or "cursor" in query or not retries:
                     raise
         yield from first
         yield from versions

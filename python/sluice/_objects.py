@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import base64
+import binascii
 import dataclasses
 from datetime import datetime
 from typing import Any, TypeVar, overload
@@ -71,7 +71,7 @@ def with_value(found: Object, value: Any) -> Object:
 
 def from_json(facts: dict[str, Any]) -> Object:
     version, deleted, time_ns = facts.get("version", 0), facts.get("deleted", False), int(facts["time_ns"])
-    value = base64.b64decode(facts["data"]) if "data" in facts and not deleted else None
+    value = binascii.a2b_base64(facts["data"]) if "data" in facts and not deleted else None
     etag = f'"{facts["epoch"]}.{version}"' if "epoch" in facts else f'"{version}"'
     return Object(facts["key"], version, time_ns, int(facts.get("object_time_ns", time_ns)), facts.get("size", 0),
                   facts.get("content_type", ""), value, deleted, facts.get("revision", 0), etag, facts.get("content_encoding"),

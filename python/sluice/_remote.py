@@ -12,7 +12,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from typing import Any, TypeVar
 
 from . import _http, _large, _objects
-from ._errors import Error, Gone, NotFound
+from ._errors import Error, Gone, NotFound, Unavailable
 from ._http import Request, Transport
 from ._objects import Object
 from ._source import Scan, Source, Unsuited, consecutive
@@ -24,6 +24,7 @@ REQUEST_BYTES, LINE_BYTES = 50_000, 1000  # of values in base64 that take as lon
 PAGE_MAX = 10_000
 RANGE_CHARACTERS = 2_800  # keeps a request with the longest key within the gateway's 6 KiB
 SCAN_ROWS = 100_000
+STREAM_LINES, STREAM_BYTES = 2048, 4 << 20  # of versions that come with their values in one request
 LENGTH_DIGITS = 11  # no value has 100 GB
 API_CLOCK = {"commit": None, "event": "object"}
 
@@ -60,6 +61,19 @@ def _scanned(response: _http.Response) -> tuple[memoryview, str]:
     return memoryview(body)[8:8 + size], body[8 + size:].decode()
 
 
+def _first_lines(response: _http.Response) -> list[dict[str, Any]]:
+    """The complete lines in the first bytes of NDJSON, up to a break."""
+    body = bytearray()
+    with contextlib.suppress(*_http.BROKEN):
+        while len(body) < STREAM_BYTES and (piece := response.read(1 << 16)):
+            body += piece
+    try:
+        lines: list[dict[str, Any]] = json.loads(b"[%b]" % body[:max(body.rfind(b"\n"), 0)].replace(b"\n", b","))
+    except ValueError:
+        return []
+    return lines
+
+
 class RemoteSource(Source):
     remote = True
 
@@ -76,7 +90,7 @@ class RemoteSource(Source):
         return self._transport.call(Request("GET", path, query, headers), read)
 
     def pages(self, path: str, query: dict[str, object], member: str, limit: int | None, gaps: bool = False) -> Iterator[dict[str, Any]]:
-        cursor = None
+        cursor = query.get("cursor")
         while limit is None or limit > 0:
             page = self._get(path, {**query, "cursor": cursor, "limit": min(limit or PAGE_MAX, PAGE_MAX), "gaps": gaps or None}, {}, _http.read_json)
             yield page
@@ -91,6 +105,24 @@ class RemoteSource(Source):
 
     def changes(self, path: str, query: dict[str, object], limit: int | None) -> Iterator[Object]:
         return (_objects.from_json(each) for page in self.pages(path, query, "versions", limit) for each in page["versions"])
+
+    def small_changes(self, query: dict[str, object], limit: int | None) -> Generator[Object, None, tuple[dict[str, object], int | None]]:
+        """The start of a prefix's history with its values, for as long as these are small and come without trouble.
+
+        Returns the query and the limit for the rest. `changes` and `load` read that, so they alone report errors and the end."""
+        while count := min(STREAM_LINES if limit is None else max(limit, 0), STREAM_LINES, PAGE_MAX):
+            try:
+                lines = self._get("/v1/history", query | {"limit": count, "data": True, "truncate": True}, {"Accept": "application/x-ndjson"}, _first_lines)
+            except Unavailable:  # which has used up the timeout
+                raise
+            except Error:
+                break
+            if page := [*itertools.takewhile(lambda each: "data" in each or each.get("deleted"), lines)]:
+                query, limit = query | {"cursor": page[-1]["cursor"]}, limit and limit - len(page)
+                yield from map(_objects.from_json, page)
+            if len(page) < count:
+                break
+        return query, limit
 
     def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
                 limit: int | None = None, labels: list[str] | None = None) -> Iterator[Object]:
@@ -191,7 +223,7 @@ class RemoteSource(Source):
         keys = len({each.key for each in versions})
         if keys * REQUEST_BYTES < 2 * REQUEST_BYTES + sum(each.size + LINE_BYTES for each in versions):
             return {}
-        bounds = {"from": versions[0].time_ns, "to": versions[-1].time_ns, "limit": min(len(versions) + BATCH_MAX, PAGE_MAX), "data": True}
+        bounds = {"cursor": None, "from": versions[0].time_ns, "to": versions[-1].time_ns, "limit": min(len(versions) + BATCH_MAX, PAGE_MAX), "data": True}
         try:
             lines = self._transport.call(Request("GET", "/v1/history", query | bounds | {"gaps": True, "truncate": True}, {"Accept": "application/x-ndjson"}), _http.read_body)
         except Error:

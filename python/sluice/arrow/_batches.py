@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import itertools
 import json
+import operator
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any
@@ -14,7 +16,7 @@ from .._columns import ABSENT, ARRAY, FLOAT, INTEGER, MISSING, OBJECT, OTHER, Co
 from .._frames import Frames
 from .._objects import Object
 from .._rows import Rows
-from .._source import Unsuited
+from .._source import Unsuited, portions
 from .._timeline import Span
 from .._values import need
 from ._stream import Batch, export
@@ -25,7 +27,10 @@ if TYPE_CHECKING:
 
 COLUMN_ROWS = 65536  # in a batch of arrays
 OBJECT_ROWS, OBJECT_BYTES = 4096, 4 << 20  # in a batch of Python objects
+VERSION_BYTES = 512 << 10  # of a batch's values before they are parsed
 SAMPLE_BYTES = 4 << 20  # of a key's oldest columns, which decide the types of its slices
+
+_parse_json = json.JSONDecoder().raw_decode
 
 Parts = Iterable[tuple[Any, list[dict[str, Any]]]]
 """For each batch, its times and the columns of each tensor."""
@@ -207,11 +212,26 @@ def export_tensors(owner: object, axis: Tensor, tensors: dict[str, Tensor]) -> o
 
 # Histories and aggregates.
 
+def _inflated(found: Object) -> Object:
+    if found.value is None or not found.content_encoding:
+        return found
+    value = bytes(_values.content(found))
+    return dataclasses.replace(found, value=value, size=len(value), content_encoding=None)
+
+
 def _value(found: Object) -> Any:
     """JSON, else text, else bytes."""
     if found.value is None:
         return None
-    value: Any = bytes(_values.content(found))
+    if found.content_type == _values.JSON:
+        try:  # most values need no search for a charset or for white space
+            text = found.value.decode()
+            parsed, end = _parse_json(text)
+            if end == len(text):
+                return parsed
+        except (ValueError, RecursionError):
+            pass
+    value: Any = found.value
     media = _values.media_type(found.content_type)
     if _values.is_json(media) or media.startswith("text/"):
         with contextlib.suppress(ValueError, LookupError, RecursionError):
@@ -237,12 +257,13 @@ def sample_of_versions(keys: list[Tensor]) -> dict[str, Sample]:
 def from_versions(versions: Iterable[Object]) -> Iterator[Batch]:
     numpy = need("numpy")
     dtypes = {"key": None, "version": "int64", "time": TIME, "event_time": TIME, "deleted": "bool", "late": "bool", "superseded": "bool", "labels": None}
-    rows = ((each.key, each.version, each.time_ns, each.object_time_ns, each.deleted, each.late, "sluice/superseded" in each.labels,
-             json.dumps(each.labels), _value(each)) for each in versions)
     empty = True
-    for *columns, values in _portions(rows):
+    for portion in portions(map(_inflated, versions), VERSION_BYTES, OBJECT_ROWS):
         empty = False
-        yield Batch({name: numpy.array(cells, dtype) if dtype else cells for (name, dtype), cells in zip(dtypes.items(), columns, strict=True)}, _value_cells(values))
+        columns = [[*map(operator.attrgetter(name), portion)] for name in ("key", "version", "time_ns", "object_time_ns", "deleted", "late")]
+        columns += [["sluice/superseded" in each.labels for each in portion], [json.dumps(each.labels) if each.labels else "{}" for each in portion]]
+        yield Batch({name: numpy.array(cells, dtype) if dtype else cells for (name, dtype), cells in zip(dtypes.items(), columns, strict=True)},
+                    _value_cells([*map(_value, portion)]))
     if empty:
         yield Batch({name: numpy.zeros(0, dtype or str) for name, dtype in dtypes.items()}, {})
 

@@ -70,7 +70,8 @@ def check_width(names: Any) -> None:
 
 def members(objects: list[Any]) -> dict[str, list[Any]]:
     """A batch for each member of these dicts or Nones."""
-    check_width(names := dict.fromkeys(name for each in objects if each for name in each))
+    names: dict[str, None] = dict.fromkeys(itertools.chain.from_iterable(filter(None, objects)))
+    check_width(names)
     return {name: [each.get(name) if each else None for each in objects] for name in names}
 
 

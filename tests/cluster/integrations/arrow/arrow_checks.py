@@ -5,6 +5,7 @@ import sys
 
 sys.modules.update(dict.fromkeys(os.environ["WITHOUT"].split()))
 
+import gzip
 import json
 import pathlib
 import pickle
@@ -222,6 +223,15 @@ def test_a_history_has_deletions_and_bytes_and_may_be_empty(key):
     history = client.history(key)
     assert next(history).version == 1
     assert polars.DataFrame(history)["version", "deleted", "labels", "value"].rows() == [(1, False, '{"a": "b"}', b"\xff"), (2, True, "{}", None)]
+
+
+def test_a_history_parses_json_in_every_spelling(key):
+    spellings = [(b'{"a":1}', "", None), (b' {"a": 2}\n', "", None), ('{"a":3}'.encode("utf-16"), "", None), ('{"a":4}'.encode("utf-8-sig"), "", None),
+                 ('{"a":5,"é":0}'.encode("latin-1"), "; charset=latin-1", None), (gzip.compress(b'{"a":6}'), "", "gzip"), (b'{"a":7} {}', "", None)]
+    for value, parameter, encoding in spellings:
+        client.put(f"{key}/a", value, "application/json" + parameter, content_encoding=encoding)
+    for history in client.history(f"{key}/a"), client.history(prefix=f"{key}/"):
+        assert polars.DataFrame(history)["a", "value"].rows() == [*((a, None) for a in range(1, 7)), (None, '{"a":7} {}')]
 
 
 def test_all_rows_are_checked_first_and_those_from_new_to_old_are_reversed(key, small_batches, monkeypatch):

@@ -58,3 +58,15 @@ def test_a_pickle_has_a_given_token_but_not_that_of_the_environment(url, monkeyp
     monkeypatch.setenv("SLUICE_TOKEN", ROOT)
     data = pickle.dumps(sluice.Client(url).query("pickled"))
     assert ROOT.encode() not in data and pickle.loads(data).count() == 1
+
+
+def test_grids_and_histories_show_only_what_a_token_may_read(url):
+    with sluice.Client(url, token=ROOT, timeout=30) as root:
+        start = datetime(2026, 5, 1, tzinfo=UTC)
+        root.put_many((key, i, start + timedelta(seconds=i)) for i in range(20) for key in ("farm/open/a", "farm/secret/a"))
+        with sluice.Client(url, token=root.create_token("reader", "read:farm/open/")["token"], timeout=30) as reader:
+            assert list(reader.history(prefix="farm/open/")) == list(root.history("farm/open/a"))
+            assert reader.tensor("farm/open/a", clock="event")[start::timedelta(seconds=2)].numpy().tolist() == list(range(0, 20, 2))
+            for read in lambda: next(reader.history(prefix="farm/")), reader.tensor("farm/secret/a", clock="event")[start::timedelta(seconds=2)].numpy:
+                with pytest.raises(sluice.Forbidden):
+                    read()
