@@ -16,6 +16,9 @@
 
 #define PAGE_RECORDS   500
 #define PAGE_BYTES_MAX (32u << 20) /* kept at once, or one version */
+/* Of the lines whose puts share a request, which has at most 1 MiB. A put adds its new prefix to its line's size. */
+#define GROUP_BYTES_MAX 900000U
+#define NAME_BYTES      80
 
 enum {
     OPTION_FROM = 256,
@@ -26,6 +29,7 @@ enum {
     OPTION_PREFIX_TO,
     OPTION_CURSOR,
     OPTION_DATA,
+    OPTION_ORDER,
     OPTION_PREFIX
 };
 
@@ -41,7 +45,11 @@ struct replay {
     char until[CLI_TIME_BYTES];
     double speed; /* 0: as fast as it goes */
     bool data;
+    bool key_order; /* the puts of different keys may overtake each other */
 
+    json_t *group; /* events that are due, and whose puts have not been sent */
+    size_t group_bytes;
+    bool warned_late;
     json_t *gap_pools;  /* those that were reported, as keys */
     uint64_t lost;      /* versions with corrupt values */
     char *cursor;       /* behind the last event that was dealt with; NULL: none */
@@ -69,6 +77,8 @@ static const struct argp_option replay_options[] = {
     {"prefix-to", OPTION_PREFIX_TO, "PREFIX", 0, "Write under this prefix instead of the original one", 0},
     /* Other commands select keys with --prefix. Here argp would take it for an abbreviation of --prefix-to. */
     {"prefix", OPTION_PREFIX, "PREFIX", OPTION_HIDDEN, NULL, 0},
+    {"order", OPTION_ORDER, "ORDER", 0,
+     "Keep the order of \"all\" writes (default), or only within each \"key\", which is faster", 0},
     {"cursor", OPTION_CURSOR, "CURSOR", 0, "Resume an interrupted replay", 0},
     {"data", OPTION_DATA, NULL, 0, "Also print the values", 0},
     {0},
@@ -121,6 +131,11 @@ static error_t parse_replay(int key, char *arg, struct argp_state *state)
         argp_error(state, "there is no --prefix: give the prefix to read as an argument, and the one to write under "
                           "as --prefix-to");
         return 0;
+    case OPTION_ORDER:
+        self->key_order = strcmp(arg, "key") == 0;
+        if (!self->key_order && strcmp(arg, "all") != 0)
+            argp_error(state, "--order must be \"all\" or \"key\"; got: %s", arg);
+        return 0;
     case OPTION_CURSOR:
         self->cursor = cli_must(strdup(arg));
         return 0;
@@ -145,17 +160,22 @@ static uint64_t time_of(const json_t *event, const char *name)
     return text != NULL ? strtoull(text, NULL, 10) : 0;
 }
 
-/* Until the event's turn has come. */
-static void wait_for(struct replay *self, uint64_t time_ns)
+/* When the event's turn comes, on the monotonic clock. */
+static uint64_t due_ns(struct replay *self, const json_t *event)
 {
-    uint64_t now = clock_monotonic_ns();
+    const uint64_t time_ns = time_of(event, "time_ns");
     if (self->first_ns == 0) {
         self->first_ns = time_ns;
-        self->begun_ns = now;
+        self->begun_ns = clock_monotonic_ns();
     }
     if (self->speed <= 0 || time_ns <= self->first_ns)
-        return;
-    uint64_t due = self->begun_ns + (uint64_t)((double)(time_ns - self->first_ns) / self->speed);
+        return 0;
+    return self->begun_ns + (uint64_t)((double)(time_ns - self->first_ns) / self->speed);
+}
+
+static void wait_until(uint64_t due)
+{
+    uint64_t now;
     while (interrupted == 0 && (now = clock_monotonic_ns()) < due) {
         uint64_t left = due - now < NS_PER_S ? due - now : NS_PER_S;
         nanosleep(&(struct timespec){.tv_sec = (time_t)(left / NS_PER_S), .tv_nsec = (long)(left % NS_PER_S)}, NULL);
@@ -238,17 +258,30 @@ static const char *event_time(const json_t *event, char out[CLI_TIME_BYTES])
 }
 
 /* The version that is replayed names the write, so that one that is repeated after a break applies once. */
+static const char *write_name(const json_t *event, char out[NAME_BYTES])
+{
+    char number[CLI_NUMBER_BYTES];
+    snprintf(out, NAME_BYTES, "replay-%s-%llu", cli_member(event, "version", number),
+             (unsigned long long)time_of(event, "time_ns"));
+    return out;
+}
+
+static const char *target_key(const struct replay *self, const char *key, struct bytes *out)
+{
+    size_t cut = self->prefix_to != NULL && self->prefix != NULL ? strlen(self->prefix) : 0;
+    cli_must_status(bytes_printf(out, "%s%s", self->prefix_to != NULL ? self->prefix_to : "", key + cut));
+    return cli_text(out);
+}
+
 static int put(struct replay *self, const json_t *event, bool deleted)
 {
-    char idempotency[80], number[CLI_NUMBER_BYTES];
+    char idempotency[NAME_BYTES];
     const char *key = json_string_value(json_object_get(event, "key"));
     const char *data = json_string_value(json_object_get(event, "data"));
     const char *type = json_string_value(json_object_get(event, "content_type"));
     struct bytes path = {0}, name = {0}, value = {0};
     struct http_answer answer = {0};
-    size_t cut = self->prefix_to != NULL && self->prefix != NULL ? strlen(self->prefix) : 0;
-    cli_must_status(bytes_printf(&name, "%s%s", self->prefix_to != NULL ? self->prefix_to : "", key + cut));
-    cli_key_path(&path, "/v1/objects/", cli_text(&name));
+    cli_key_path(&path, "/v1/objects/", target_key(self, key, &name));
     cli_must_status(bytes_reserve(&value, 1));
     if (data != NULL && !cli_base64_decode(data, &value)) {
         cli_complain(&self->common, "%s: the value is not base64", key);
@@ -273,9 +306,7 @@ static int put(struct replay *self, const json_t *event, bool deleted)
         http_add(&self->common, &request, "Sluice-Object-Time", event_time(event, time_text));
     }
     http_add(&self->common, &request, "traceparent", json_string_value(json_object_get(event, "traceparent")));
-    snprintf(idempotency, sizeof(idempotency), "replay-%s-%llu", cli_member(event, "version", number),
-             (unsigned long long)time_of(event, "time_ns"));
-    http_add_idempotency(&self->common, &request, idempotency);
+    http_add_idempotency(&self->common, &request, write_name(event, idempotency));
     int code = json_is_true(json_object_get(event, "truncated"))
                    ? put_large(self, event, cli_text(&name), &request, &answer)
                    : http_call(&self->target, &request, &answer);
@@ -297,6 +328,13 @@ static void take_gap(struct replay *self, const json_t *gap)
     json_object_set_new(self->gap_pools, pool, json_true());
 }
 
+static void pass(struct replay *self, const json_t *event)
+{
+    free(self->cursor);
+    self->cursor = cli_must(strdup(json_string_value(json_object_get(event, "cursor"))));
+    self->count++;
+}
+
 static int handle(struct replay *self, const json_t *event)
 {
     const char *cursor = json_string_value(json_object_get(event, "cursor"));
@@ -310,7 +348,7 @@ static int handle(struct replay *self, const json_t *event)
         cli_complain(&self->common, "%s sent an event that cannot be read", self->common.url);
         return CLI_ERROR;
     }
-    wait_for(self, time_of(event, "time_ns"));
+    wait_until(due_ns(self, event));
     if (interrupted != 0)
         return CLI_OK;
     if (json_is_true(json_object_get(event, "lost")))
@@ -321,10 +359,106 @@ static int handle(struct replay *self, const json_t *event)
         code = put(self, event, deleted);
     if (code != CLI_OK)
         return code;
-    free(self->cursor);
-    self->cursor = cli_must(strdup(cursor));
-    self->count++;
+    pass(self, event);
     return fflush(stdout) == 0 ? CLI_OK : CLI_ERROR;
+}
+
+/* --- Puts that share a commit ------------------------------------------------------------------------------------- */
+
+/* Whether the event is a put that /v1/pipeline can express. */
+static bool is_plain_put(const struct replay *self, json_t *event)
+{
+    const char *text;
+    return (self->to != NULL || self->prefix_to != NULL) &&
+           json_unpack(event, "{s:s, s:s, s:s}", "key", &text, "cursor", &text, "data", &text) == 0 &&
+           !json_is_true(json_object_get(event, "deleted")) && json_object_get(event, "content_encoding") == NULL &&
+           json_object_get(event, "traceparent") == NULL &&
+           json_object_get(json_object_get(event, "labels"), SUPERSEDED_LABEL) == NULL;
+}
+
+/* NULL: a key is not UTF-8. */
+static char *group_body(const struct replay *self)
+{
+    json_auto_t *body = cli_must(json_pack("{s:[]}", "puts"));
+    for (size_t i = 0; i < json_array_size(self->group); i++) {
+        const json_t *event = json_array_get(self->group, i);
+        char name[NAME_BYTES], time[CLI_TIME_BYTES];
+        struct bytes key = {0};
+        json_t *json = json_pack("{s:s, s:O, s:O*, s:O*, s:s*, s:s}", "key",
+                                 target_key(self, json_string_value(json_object_get(event, "key")), &key), "data",
+                                 json_object_get(event, "data"), "content_type", json_object_get(event, "content_type"),
+                                 "labels", json_object_get(event, "labels"), "object_time", event_time(event, time),
+                                 "idempotency_key", write_name(event, name));
+        bytes_free(&key);
+        if (json_array_append_new(json_object_get(body, "puts"), json) != 0)
+            return NULL;
+    }
+    return cli_must(json_dumps(body, JSON_COMPACT));
+}
+
+/* Makes one silent attempt. Returns the response, or NULL. */
+static json_t *send_pipeline(const struct replay *self)
+{
+    char *body = group_body(self);
+    if (body == NULL)
+        return NULL;
+    struct http_request request = {.method = "POST", .path = "/v1/pipeline"};
+    struct http_answer answer = {0};
+    json_t *response = NULL;
+    http_add_json(&self->common, &request, body);
+    if (http_attempt(&self->target, &request, self->target.timeout_ms, &answer) == CURLE_OK && answer.status == 200)
+        response = json_loadb((const char *)answer.body.data, answer.body.size, 0, NULL);
+    curl_slist_free_all(request.headers);
+    http_answer_free(&answer);
+    free(body);
+    return response;
+}
+
+/* A put that the pipeline has not confirmed is repeated alone, which waits out an outage or reports the refusal. So is
+ * the first late one, for the store's warning. */
+static int send_group(struct replay *self)
+{
+    const size_t count = json_array_size(self->group);
+    json_auto_t *response = count > 1 && interrupted == 0 ? send_pipeline(self) : NULL;
+    const json_t *results = json_object_get(response, "results");
+    int code = CLI_OK;
+    for (size_t i = 0; code == CLI_OK && i < count; i++) {
+        const char *outcome = "";
+        int late = 0;
+        if (json_array_size(results) == count)
+            (void)json_unpack(json_array_get(results, i), "{s:s, s?b}", "code", &outcome, "late", &late);
+        const json_t *event = json_array_get(self->group, i);
+        const bool stored = strcmp(outcome, "ok") == 0;
+        if (!stored && interrupted != 0)
+            break;
+        if (!stored || (late && !self->warned_late))
+            code = put(self, event, false);
+        if (code == CLI_OK)
+            pass(self, event);
+        self->warned_late |= late != 0;
+    }
+    json_array_clear(self->group);
+    self->group_bytes = 0;
+    return code;
+}
+
+/* A pipeline keeps only each key's order, so another key ends the group unless the user has allowed that. */
+static int take(struct replay *self, json_t *event, size_t line_bytes)
+{
+    const size_t bytes = line_bytes + (self->prefix_to != NULL ? 2 * strlen(self->prefix_to) : 0);
+    const bool plain = is_plain_put(self, event);
+    const bool joins = plain && self->group_bytes + bytes <= GROUP_BYTES_MAX &&
+                       (self->key_order || json_equal(json_object_get(event, "key"),
+                                                      json_object_get(json_array_get(self->group, 0), "key"))) &&
+                       due_ns(self, event) <= clock_monotonic_ns();
+    const int code = joins ? CLI_OK : send_group(self);
+    if (code != CLI_OK || interrupted != 0)
+        return code;
+    if (!plain)
+        return handle(self, event);
+    wait_until(due_ns(self, event));
+    self->group_bytes += bytes;
+    return json_array_append(self->group, event) == 0 ? CLI_OK : CLI_ERROR;
 }
 
 /* --- Pages -------------------------------------------------------------------------------------------------------- */
@@ -368,10 +502,12 @@ static int replay_page(struct replay *self, bool *more)
            (line_end = memchr(at, '\n', (size_t)(end - at))) != NULL) {
         json_error_t error;
         json_t *event = json_loadb(at, (size_t)(line_end - at), 0, &error);
-        code = handle(self, event);
+        code = take(self, event, (size_t)(line_end - at));
         json_decref(event);
         at = line_end + 1;
     }
+    if (code == CLI_OK)
+        code = send_group(self);
     *more = self->count > before && interrupted == 0;
     return code;
 }
@@ -414,6 +550,7 @@ int cli_replay(int argc, char **argv)
     if (!choose_target(&self))
         return CLI_ERROR;
     self.gap_pools = cli_must(json_object());
+    self.group = cli_must(json_array());
     (void)signal(SIGINT, on_signal);
     (void)signal(SIGTERM, on_signal);
     while (code == CLI_OK && more)
@@ -425,6 +562,7 @@ int cli_replay(int argc, char **argv)
         code = CLI_ERROR;
     else if (code == CLI_OK && json_object_size(self.gap_pools) > 0 && self.from[0] != '\0')
         code = CLI_NOT_FOUND;
+    json_decref(self.group);
     json_decref(self.gap_pools);
     free(self.cursor);
     bytes_free(&self.lines);
