@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -574,6 +575,132 @@ static inline int sluice_codec_put(const struct sluice_codec *codec, const struc
     if (bytes != small)
         free(bytes);
     return result;
+}
+
+/* --- Blocks of samples ----------------------------------------------------------------------------------------------
+ * Not part of the ABI either. The format is that of NumPy's module numpy.lib.format. */
+
+struct sluice_samples {
+    double *values; /* count * channels numbers, of which channel c of sample i is values[i * channels + c]; free it */
+    uint64_t count;
+    uint64_t channels; /* 1 for a vector, and otherwise the array's columns */
+    double rate;       /* samples a second, from a type such as "application/x-npy; rate=25600"; 0 if it has none */
+    const char *error; /* after a failure: a constant text with the cause */
+};
+
+/* The value of a parameter of a content type, or NULL. `name` is in lower case. Labels can follow a newline. */
+static inline const char *sluice_type_parameter(const char *type, const char *name)
+{
+    for (const char *at = type; *(at += strcspn(at, ";\n")) == ';';) {
+        size_t same = 0;
+        at += 1 + strspn(at + 1, " \t");
+        while (name[same] != '\0' && name[same] == sluice_codec_lower(at[same]))
+            same++;
+        same += name[same] == '\0' ? strspn(at + same, " \t") : 0;
+        if (same >= strlen(name) && at[same] == '=')
+            return at + same + 1 + strspn(at + same + 1, " \t\"");
+    }
+    return NULL;
+}
+
+/* The value of a member of a .npy header, or "". */
+static inline const char *sluice_npy_member(const char *header, const char *name)
+{
+    const char *at = strstr(header, name);
+    return at == NULL ? "" : at + strlen(name) + strspn(at + strlen(name), "'\": ");
+}
+
+/* `type` is such as "<f4". */
+static inline double sluice_npy_number(const unsigned char *bytes, const char *type)
+{
+    const unsigned size = (unsigned)(type[2] - '0');
+    const uint64_t sign = UINT64_C(1) << (8 * size - 1);
+    uint64_t bits = 0;
+    for (unsigned i = 0; i < size; i++)
+        bits = bits << 8 | bytes[type[0] == '>' ? i : size - 1 - i];
+    if (type[1] != 'f')
+        return type[1] == 'i' && (bits & sign) != 0 ? -(double)((~bits & (sign - 1)) + 1) : (double)bits;
+    if (size == 8) {
+        double wide;
+        memcpy(&wide, &bits, sizeof(wide));
+        return wide;
+    }
+    /* A half float is a float with a shorter exponent, whose bias is smaller by 112. */
+    const uint64_t special = (bits & 0x7c00) == 0x7c00 ? 0x7f800000 : 0;
+    const uint32_t word = (uint32_t)(size == 4 ? bits : (bits & sign) << 16 | (bits & 0x7fff) << 13 | special);
+    float narrow;
+    memcpy(&narrow, &word, sizeof(narrow));
+    return size == 4 ? (double)narrow : (double)narrow * 0x1p112;
+}
+
+/* Sets the count and the channels from a shape such as "(1000,)" or "(1000, 3)". Returns 0 for any other. */
+static inline int sluice_npy_shape(const char *at, struct sluice_samples *out)
+{
+    uint64_t sizes[2] = {0, 1};
+    unsigned found = 0;
+    if (*at++ != '(')
+        return 0;
+    for (char *end; found < 2 && *at >= '0' && *at <= '9'; at = end + strspn(end, "L, "))
+        sizes[found++] = strtoull(at, &end, 10);
+    out->count = sizes[0];
+    out->channels = sizes[1];
+    return found > 0 && *at == ')' && sizes[1] > 0;
+}
+
+static inline int sluice_samples_refuse(struct sluice_samples *out, int result, const char *error)
+{
+    memset(out, 0, sizeof(*out));
+    out->error = error;
+    return result;
+}
+
+/* Converts the numbers of a .npy value to doubles: a vector, or a row for each sample with a column for each channel.
+ * Returns 0, or SLUICE_LAMBDA_NOT_FOUND for a tombstone, SLUICE_LAMBDA_INVALID or SLUICE_LAMBDA_MEMORY. After a failure
+ * there is nothing to free. Any thread may call it. */
+static inline int sluice_samples_decode(const struct sluice_lambda_object *object, struct sluice_samples *out)
+{
+    const unsigned char *bytes = (const unsigned char *)object->value;
+    const char *content_type = object->content_type == NULL ? "" : object->content_type;
+    const int invalid = SLUICE_LAMBDA_INVALID;
+    char header[4096] = {0}, type[4] = {0}, *end;
+    if (object->deleted != 0)
+        return sluice_samples_refuse(out, SLUICE_LAMBDA_NOT_FOUND, "the object is deleted");
+    if (bytes == NULL && object->size > 0)
+        return sluice_samples_refuse(out, invalid, "the object was read without its value");
+    if (object->size < 12 || memcmp(bytes, "\x93NUMPY", 6) != 0 || bytes[6] < 1 || bytes[6] > 3)
+        return sluice_samples_refuse(out, invalid, "the value is not an uncompressed .npy file");
+    const uint64_t length = (uint64_t)sluice_npy_number(bytes + 8, bytes[6] == 1 ? "<u2" : "<u4");
+    const uint64_t start = length + (bytes[6] == 1 ? 10 : 12);
+    if (start > object->size || length >= sizeof(header))
+        return sluice_samples_refuse(out, invalid, "the .npy header is cut off, or longer than 4,095 bytes");
+    memcpy(header, bytes + start - length, (size_t)length);
+
+    const char *descr = sluice_npy_member(header, "descr");
+    if (strcspn(descr, "'\"") == 3 && strchr("<>|", descr[0]) != NULL)
+        memcpy(type, descr, 3);
+    if (type[0] == '\0' || type[1] == ' ' || type[2] == ' ' ||
+        strstr("b1 i1 i2 i4 i8 u1 u2 u4 u8 f2 f4 f8", type + 1) == NULL)
+        return sluice_samples_refuse(out, invalid, "the array must hold integers or floats of up to 64 bits");
+    if (!sluice_npy_shape(sluice_npy_member(header, "shape"), out))
+        return sluice_samples_refuse(out, invalid, "the array must have the shape (samples,) or (samples, channels)");
+    const uint64_t size = (uint64_t)(type[2] - '0'), total = (object->size - start) / size;
+    if (total * size != object->size - start || total % out->channels != 0 || total / out->channels != out->count)
+        return sluice_samples_refuse(out, invalid, "the size of the value does not match the array's shape");
+
+    const char *rate = sluice_type_parameter(content_type, "rate");
+    out->rate = rate == NULL ? 0 : strtod(rate, &end);
+    if (rate != NULL && !(out->rate >= 1e-9 && out->rate <= 1e12 && strchr(";\n", end[strspn(end, "\" \t")]) != NULL))
+        return sluice_samples_refuse(out, invalid, "the rate must be a number from 1e-9 to 1e12, as in rate=25600");
+    out->error = NULL;
+    out->values = (double *)calloc((size_t)total + 1, sizeof(double));
+    if (out->values == NULL)
+        return sluice_samples_refuse(out, SLUICE_LAMBDA_MEMORY, "there is not enough memory for the samples");
+    const int by_column = *sluice_npy_member(header, "fortran_order") == 'T';
+    for (uint64_t i = 0; i < total; i++) {
+        const uint64_t place = by_column ? i % out->count * out->channels + i / out->count : i;
+        out->values[place] = sluice_npy_number(bytes + start + i * size, type);
+    }
+    return 0;
 }
 
 #ifdef __cplusplus

@@ -3,4 +3,4 @@ python := $(notdir $(lastword $(sort $(wildcard /usr/include/python3.*))))
 LDLIBS := -l$(python) -Wl,-z,nodelete
 $(out)/python/adapter/%.o: CFLAGS += -isystem /usr/include/$(python) -DPYTHON_LIBRARY='"lib$(python).so.1.0"'
 $(out)/protocol/lambda/files/bundle.c.o: CFLAGS += -isystem /usr/include/$(python)
-$(out)/python/adapter/package.c.o: $(wildcard python/sluice/*.py python/sluice/arrow/*.py python/sluice/video/*.py)
+$(out)/python/adapter/package.c.o: $(wildcard python/sluice/*.py python/sluice/arrow/*.py python/sluice/signals/*.py python/sluice/video/*.py)

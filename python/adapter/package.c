@@ -13,13 +13,15 @@
 #define ARROW_MODULES                                                                                                  \
     "arrow/__init__ arrow/_batches arrow/_history arrow/_library arrow/_records arrow/_stream arrow/_types"
 
+#define SIGNAL_MODULES "signals/__init__ signals/_join signals/_wav"
+
 #define VIDEO_MODULES                                                                                                  \
     "video/__init__ video/_clip video/_decoder video/_groups video/_hevc video/_lambdas "                              \
     "video/_mp4 video/_orientation video/_reader"
 
 /* Pairs of a module's name and its source, each NUL-terminated. An empty name ends them. */
 __asm__(".section .rodata\n.global python_package\n.hidden python_package\npython_package:\n"
-        ".irp module," PACKAGE_MODULES " " ARROW_MODULES " " VIDEO_MODULES "\n"
+        ".irp module," PACKAGE_MODULES " " ARROW_MODULES " " SIGNAL_MODULES " " VIDEO_MODULES "\n"
         ".asciz \"\\module\"\n.incbin \"python/sluice/\\module\\().py\"\n.byte 0\n"
         ".endr\n.byte 0\n.previous\n");
 extern const char python_package[] __attribute__((visibility("hidden")));

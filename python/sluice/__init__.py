@@ -31,12 +31,13 @@ from ._resample import Resampler
 from ._tensor import Tensor
 from ._values import decode, encode
 from ._writes import Delete, Patch, Put
+from .signals._join import Signal
 
 __version__ = "0.8.0"
 __all__ = [
     "Aligned", "AsyncClient", "AsyncWatch", "BulkResult", "Busy", "CallFailed", "Client", "ConditionFailed", "Conflict", "Delete", "Deleted", "Error",
     "Forbidden", "Gone", "Group", "InputWarning", "Invalid", "Listing", "NotFound", "Object", "OutcomeUnknown", "Outdated", "Patch", "Put",
-    "Query", "QuotaExceeded", "Resampler", "Row", "Snapshot", "StorageFull", "Tensor", "TooLarge", "Unauthenticated", "Unavailable",
+    "Query", "QuotaExceeded", "Resampler", "Row", "Signal", "Snapshot", "StorageFull", "Tensor", "TooLarge", "Unauthenticated", "Unavailable",
     "Unprocessable", "Watch", "align", "decode", "encode",
 ]
 

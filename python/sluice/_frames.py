@@ -15,6 +15,7 @@ from ._objects import Object
 from ._pickle import portable
 from ._source import portions, time_of
 from ._timeline import Timeline
+from .signals import _wav
 from .video import _groups, _reader
 
 PREFETCH_BYTES, PREFETCH_COUNT = 8 << 20, 1024  # in iteration
@@ -79,6 +80,8 @@ class Frames:
         data, media = _values.content(found), _values.media_type(found.content_type)
         if media == _values.NPY or media.startswith("image/"):
             return self._checked(_values.npy_view(data) if media == _values.NPY else _values.image_array(data))
+        if _wav.is_wav(data) and (self._dtype is None or media.startswith("audio/")):
+            return self._checked(_wav.samples(data))
         if _values.is_json(media) or media.startswith("text/"):
             text = _values.text(data, found.content_type)
             try:

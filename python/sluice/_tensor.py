@@ -27,6 +27,8 @@ from ._values import need
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
+    from .signals._join import Signal
+
 CACHE_BYTES = 256 << 20
 ITERATION_ROWS = 16384  # of numbers that are read at once
 PAGE_ROWS = 4096  # of other values, whose metadata an iteration holds at a time
@@ -291,6 +293,12 @@ class Tensor(Portable):
         from . import _dask
 
         return _dask.array(self, chunks, fill)
+
+    def signal(self, *, rate: float | None = None, tolerance: _time.Duration | None = None) -> Signal:
+        """Joins blocks of samples by their event times, which may be off by `tolerance`. `rate` overrides the stored one."""
+        from .signals import _join
+
+        return _join.join(self, rate, tolerance)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         """For DuckDB, Polars and PyArrow. The columns are `time`, and the members of JSON objects or else `value`."""
