@@ -6,6 +6,10 @@
  * 4. But if a steady counter jumps away and comes back to within a tenth, the jump is a glitch and does not count. It
  *    may stay away for one reading, or for any number of zeros. A counter is steady if its previous change was at most
  *    a tenth: one that moves faster, such as a day's rain, can reach its old value again after a real reset.
+ * 5. Whole numbers may be a register of 16 or 32 bits. A signed one has wrapped if it falls below 0 by over half its
+ *    range. An unsigned one has wrapped if it falls from near its end, and the rise across that is at most a quarter of
+ *    its range. A signed one that leaps from its negative half to about 0 was reset. "Near" is within 256, or within
+ *    four times the previous rise. If the counter then returns to within a tenth, that was a glitch and is taken back.
  *
  * The rule needs only the last three distinct numbers, and the next number. A reader that looks for those outside its
  * range gets the same result for a step in any range. */

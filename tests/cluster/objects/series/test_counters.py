@@ -47,6 +47,36 @@ def test_glitches_are_told_from_resets(client, pool, readings, resets, expected)
     assert tallies(client, pool, resets=resets) == {MAY_30: expected}
 
 
+REGISTERS = {
+    "signed": ([32750, 32760, -32766, -32756], (30, 0, 0)), "signed after an outage": ([9990, 10000, -30000], (25546, 0, 0)),
+    "unsigned": ([65520, 65530, 4, 14], (30, 0, 0)), "onto 0": ([65516, 65526, 0, 0, 10], (30, 0, 0)),
+    "fast": ([55000, 60000, 464, 5464], (16000, 0, 0)), "signed 32": ([2**31 - 5, 5 - 2**31], (10, 0, 0)),
+    "unsigned 32": ([2**32 - 9000, 2**32 - 4000, 1000], (10000, 0, 0)), "through 0": ([-20, -10, 0, 10], (30, 0, 0)),
+    "reset far from the end": ([59990, 60000, 4, 14], (24, 1, 0)), "fractions": ([65520.5, 65530.5, 4], (14, 1, 0)),
+    "zero near the end": ([65516, 65526, 0, 65530], (14, 0, 1)), "error code": ([20000, -32768, -32768, 20010], (10, 0, 1)),
+    "reset while negative": ([-20010, -20000, 0, 10], (20, 1, 0)), "zero while negative": ([-20010, -20000, 0, -19990], (20, 1, 1)),
+}
+
+
+@pytest.mark.parametrize("name", REGISTERS)
+def test_a_register_that_wraps_keeps_counting(client, pool, name):
+    readings, expected = REGISTERS[name]
+    client.put_many((pool, each, MAY_30 + (i + 1) * HOUR) for i, each in enumerate(readings))
+    assert tallies(client, pool) == {MAY_30: expected}
+
+
+@pytest.mark.parametrize(("bits", "signed"), [(16, True), (16, False), (32, True), (32, False)])
+def test_each_step_of_a_wrapping_register_has_its_parts_in_any_range(client, pool, bits, signed):
+    print("seed", SEED)
+    draw, low = random.Random(SEED), -(2 ** (bits - 1)) if signed else 0
+    parts = [draw.randrange(2**bits // 32, 2**bits // 11) for _ in range(60)]
+    client.put_many((pool, int(total - low) % 2**bits + low, MAY_30 + i * HOUR) for i, total in enumerate(numpy.cumsum([0, *parts])))
+    expected = {MAY_30 + i * HOUR: (each, 0, 0) for i, each in enumerate(parts)}
+    assert tallies(client, pool, "1h", limit=7) == expected
+    start = draw.choice([*expected])
+    assert tallies(client, pool, "1h", start) == {time: each for time, each in expected.items() if time >= start}
+
+
 def test_a_reading_at_midnight_ends_the_day_before(client, pool):
     client.put_many((pool, reading, MAY_30 + day * DAY) for day, reading in {0: 100, 1: 101, 2: 151, 3: 153, 4: 15, 5: 154, 9: 160}.items())
     days = {MAY_30 + day * DAY: tally for day, tally in {0: (1, 0, 0), 1: (50, 0, 0), 2: (2, 0, 0), 4: (1, 0, 1), 8: (6, 0, 0)}.items()}
