@@ -63,7 +63,7 @@ lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas
 units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.c))))
 fuzz_sources := $(wildcard tests/fuzz/*/fuzz_*.c)
 fuzzers := $(basename $(notdir $(fuzz_sources)))
-single := $(basename $(wildcard tests/bench/*.c tests/bench/micro/*.c tests/cluster/api/contract/*.c tests/rdma-vm/*.c)) # one file, one program
+single := $(basename $(wildcard tests/bench/*.c tests/bench/micro/*.c tests/cluster/api/contract/*.c tests/cluster/objects/series/*.c tests/rdma-vm/*.c)) # one file, one program
 
 # A folder's sources include those of its subfolders at any depth, except these, which are built on their own.
 apart := %/main %/fixtures gateway/http gateway/grpc gateway/service gateway/mirror gateway/text tests/sim/paxos

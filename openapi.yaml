@@ -634,6 +634,7 @@ paths:
         - $ref: "#/components/parameters/StepZone"
         - $ref: "#/components/parameters/StepIncrease"
         - $ref: "#/components/parameters/StepResets"
+        - $ref: "#/components/parameters/StepStates"
         - $ref: "#/components/parameters/StepGaps"
         - $ref: "#/components/parameters/StepLimit"
         - $ref: "#/components/parameters/Member"
@@ -653,7 +654,7 @@ paths:
             text/csv:
               schema: {description: "With `Accept: text/csv`: the rows of all pages as one streamed table. Bare numbers that would be times in 1970 are refused.", type: string}
             application/octet-stream:
-              schema: {description: "Framed like a page of columns. The data is an array of `struct sluice_step` (api/sluice_series.h), each followed by a double with `increase`, and then by four uint32 (resets, glitches, unconfirmed and a zero) with `resets`. Not with `gaps`.", type: string}
+              schema: {description: "Framed like a page of columns. The data is an array of `struct sluice_step` (api/sluice_series.h), each followed by a double with `increase`, and then by four uint32 (resets, glitches, unconfirmed and a zero) with `resets`. With `states`, it is an array of `struct sluice_state_time`. Not with `gaps`.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -677,6 +678,7 @@ paths:
         - $ref: "#/components/parameters/StepZone"
         - $ref: "#/components/parameters/StepIncrease"
         - $ref: "#/components/parameters/StepResets"
+        - $ref: "#/components/parameters/StepStates"
         - $ref: "#/components/parameters/StepGaps"
         - $ref: "#/components/parameters/StepLimit"
         - $ref: "#/components/parameters/Member"
@@ -3337,10 +3339,11 @@ components:
     SeriesFrom: {name: from, in: query, description: Inclusive start time. The default is all that is retained., schema: {$ref: "#/components/schemas/TimeText"}}
     SeriesTo: {name: to, in: query, description: Inclusive end time., schema: {$ref: "#/components/schemas/TimeText"}}
     SeriesAt: {name: at, in: query, description: "Ignore versions that were committed after this time, whatever the clock. The default is now. A cursor keeps it.", schema: {$ref: "#/components/schemas/TimeText"}}
-    Step: {name: step, in: query, required: true, description: "The length of a step, with one of the units `ns`, `us`, `ms`, `s`, `m`, `h` and `d`. It can also be whole weeks (`w`, from Monday), months (`mo`) or years (`y`).", schema: {type: string}, example: 1h}
+    Step: {name: step, in: query, required: true, description: "The length of a step, with one of the units `ns`, `us`, `ms`, `s`, `m`, `h` and `d`. It can also be whole weeks (`w`, from Monday), months (`mo`) or years (`y`), or the local times at which shifts start, such as `06:00,14:00,22:00`.", schema: {type: string}, example: 1h}
     StepOrigin: {name: origin, in: query, description: "A time at which a step starts. The default is the start of 1970 in the time zone.", schema: {$ref: "#/components/schemas/TimeText"}}
     StepZone: {name: time_zone, in: query, description: "The steps follow the clocks of this zone: a name of tzdata, or an offset such as `+05:30`. The default is UTC.", schema: {type: string}, example: Europe/Berlin}
     StepResets: {name: resets, in: query, description: "With `increase`: which falls are resets to 0. `auto`, the default, ignores glitches, and `never` suits a meter that can run backward.", schema: {type: string, enum: [auto, always, never]}}
+    StepStates: {name: states, in: query, description: "Instead of statistics, give the time in each state. A state lasts until the next reading.", schema: {type: boolean, default: false}}
     StepIncrease: {name: increase, in: query, description: "Also compute the increase of a counter.", schema: {type: boolean, default: false}}
     StepGaps: {name: gaps, in: query, description: "If versions after `from` have been removed, mark the series as `incomplete`, instead of 410.", schema: {type: boolean, default: false}}
     BulkBackfill: {name: backfill, in: query, description: "Store event times that the pool's lateness does not allow, instead of returning 422. This changes final results, and needs the admin role for the keys.", schema: {type: boolean, default: false}}
@@ -3837,15 +3840,15 @@ components:
               key: {type: string}
               incomplete: {type: boolean}
               late: {description: "By event time, in the key's first page: how many late readings the steps leave out, if any. `Sluice-Warning` names the remedy.", type: integer}
-              steps: {description: The steps that have values or an increase., type: array, items: {$ref: "#/components/schemas/AggregateStep"}}
+              steps: {description: "The steps that have values, an increase or a state.", type: array, items: {$ref: "#/components/schemas/AggregateStep"}}
         at: {type: string}
         at_ns: {type: string}
         cursor: {type: string}
         closed: {description: "For one key, the same as the Sluice-Closed header.", type: boolean}
     AggregateStep:
       type: object
-      description: A statistic is null if it overflows or, except for the sum, if the step has no number.
-      required: [start, start_ns, count, skipped, min, max, sum, mean, first, last]
+      description: It has either `states` or all members from `count` to `last`. A statistic is null if it overflows or, except for the sum, if the step has no number.
+      required: [start, start_ns]
       properties:
         start: {description: Never before 1970., type: string}
         start_ns: {type: string}
@@ -3861,6 +3864,7 @@ components:
         resets: {description: "With `increase`: how often the counter started again at 0, if it did.", type: integer}
         glitches: {description: "With `increase`: the number of small dips, and of jumps from which the counter came back, if any.", type: integer}
         unconfirmed: {description: "With `increase`, and only if true: the step's last number may be a glitch, and the key has no later one yet. The increase can still change.", type: boolean}
+        states: {description: "If requested: the seconds in each state, in the order in which they first occur.", type: object, additionalProperties: {type: number}}
         local_start: {description: "With `time_zone`: the start with that zone's offset.", type: string}
     Cause:
       type: object

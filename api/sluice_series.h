@@ -10,6 +10,7 @@ extern "C" {
 #endif
 
 #define SLUICE_MEMBER_BYTES_MAX 255U
+#define SLUICE_STATE_BYTES_MAX  127U    /* of a state's name; a longer one is cut off */
 #define SLUICE_STEPS_MAX        10000U  /* of a page */
 #define SLUICE_ROWS_MAX         100000U /* of a page */
 
@@ -42,6 +43,24 @@ struct sluice_step {
  * results, of which only the key, `lost` and the data are set. The data is an array of struct sluice_step, without the
  * empty steps, or the blocks that openapi.yaml describes for /v1/columns. UNPROCESSABLE: a value fits no column. */
 void sluice_series(struct sluice_client *client, const struct sluice_series *request, sluice_done done, void *arg);
+
+struct sluice_aggregate {
+    size_t size;           /* sizeof(struct sluice_aggregate) */
+    const char *step;      /* such as "1h", "1mo", or the shifts "06:00,14:00,22:00"; NULL: the request's step_ns */
+    const char *time_zone; /* whose clocks the steps follow, such as "Europe/Berlin" or "+05:30"; NULL: UTC */
+    bool states;           /* the data is an array of struct sluice_state_time */
+};
+
+/* The states of a step follow each other in the order in which they first occur, and are in one page. */
+struct sluice_state_time {
+    int64_t start_ns; /* of the step */
+    uint64_t duration_ns;
+    char state[SLUICE_STATE_BYTES_MAX + 1]; /* UTF-8, with a NUL */
+};
+
+/* sluice_series with steps of a calendar, or with the time in each state. UNPROCESSABLE: a step has too many states. */
+void sluice_aggregate(struct sluice_client *client, const struct sluice_series *request,
+                      const struct sluice_aggregate *options, sluice_done done, void *arg);
 
 #ifdef __cplusplus
 }

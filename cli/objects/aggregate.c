@@ -6,12 +6,13 @@
 #include "cli/bridge/event_time.h"
 #include "cli/common/http.h"
 #include "cli/dates/date.h"
+#include "core/base/calendar.h"
 #include "core/base/clock.h"
 #include "protocol/series/reading.h"
-#include "protocol/series/steps.h"
 
 enum {
     OPTION_STEP = 0x200,
+    OPTION_SHIFTS,
     OPTION_MEMBER,
     OPTION_PREFIX,
     OPTION_CLOCK,
@@ -19,6 +20,7 @@ enum {
     OPTION_ZONE,
     OPTION_INCREASE,
     OPTION_RESETS,
+    OPTION_STATES,
     OPTION_FROM, /* these four are in the order of time_names */
     OPTION_TO,
     OPTION_ORIGIN,
@@ -33,7 +35,7 @@ struct aggregate {
     const char *key, *prefix, *step, *member, *clock, *zone, *resets;
     const char *time_texts[TIMES];
     char times[TIMES][CLI_TIME_BYTES]; /* empty: not given */
-    bool gaps, increase, has_header;
+    bool gaps, increase, states, has_header;
     struct step_length length;
     json_t *first; /* step, with its key */
     size_t first_key_steps;
@@ -68,8 +70,13 @@ static error_t parse_aggregate(int key, char *arg, struct argp_state *state)
     struct aggregate *self = state->input;
     switch (key) {
     case OPTION_STEP:
-        if (!step_length_parse(arg, &self->length))
+        if (!calendar_parse_step(arg, &self->length))
             argp_error(state, "--step: expected " STEP_EXPECTED ", but got %s", arg);
+        self->step = arg;
+        return 0;
+    case OPTION_SHIFTS:
+        if (!calendar_parse_step(arg, &self->length) || self->length.shifts.count == 0)
+            argp_error(state, "--shifts: expected up to 24 times of day, such as 06:00,14:00,22:00, but got %s", arg);
         self->step = arg;
         return 0;
     case OPTION_MEMBER:
@@ -93,6 +100,9 @@ static error_t parse_aggregate(int key, char *arg, struct argp_state *state)
         self->resets = arg;
         self->increase = true;
         return 0;
+    case OPTION_STATES:
+        self->states = true;
+        return 0;
     case OPTION_GAPS:
         self->gaps = true;
         return 0;
@@ -115,28 +125,63 @@ static error_t parse_aggregate(int key, char *arg, struct argp_state *state)
             self->key = NULL;
         }
         if (self->step == NULL)
-            argp_error(state, "expected --step, such as --step 1h");
+            argp_error(state, "expected --step, such as --step 1h, or --shifts");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
     }
 }
 
-static void print_row(struct aggregate *self, const json_t *key, const json_t *step)
+/* The first row also gets the header, whose other columns are `columns`. */
+static void begin_row(struct aggregate *self, const json_t *step, const char *columns)
 {
-    static const char *const names[] = {"min", "max", "mean", "sum", "first", "last", "increase"};
     char scratch[CLI_NUMBER_BYTES];
     const char *start = cli_member(step, self->zone != NULL ? "local_start" : "start", scratch);
     const char *suffix = self->zone != NULL ? "" : "Z";
     const char *zeros = self->length.ns % 1000000000 == 0 ? strstr(start, ".000000000Z") : NULL;
     const size_t size = zeros != NULL ? (size_t)(zeros - start) : strcspn(start, "Z");
     if (!self->has_header)
-        printf("%-*s %8s %8s %12s %12s %12s %12s %12s %12s%s%s\n", (int)(size + strlen(suffix)), "START", "COUNT",
-               "SKIPPED", "MIN", "MAX", "MEAN", "SUM", "FIRST", "LAST", self->increase ? "     INCREASE" : "",
+        printf("%-*s %s%s%s\n", (int)(size + strlen(suffix)), "START", columns, self->increase ? "     INCREASE" : "",
                self->prefix != NULL ? "  KEY" : "");
     self->has_header = true;
     cli_print_text(stdout, start, size);
-    printf("%s %8lld %8lld", suffix, json_integer_value(json_object_get(step, "count")),
+    (void)fputs(suffix, stdout);
+}
+
+static void end_row(const struct aggregate *self, const json_t *key)
+{
+    if (self->prefix != NULL) {
+        (void)fputs("  ", stdout);
+        cli_print_text(stdout, json_string_value(key), json_string_length(key));
+    }
+    (void)putchar('\n');
+}
+
+static void print_states(struct aggregate *self, const json_t *key, const json_t *step)
+{
+    json_t *states = json_object_get(step, "states"), *seconds = NULL;
+    const char *name = NULL;
+    double total = 0;
+    json_object_foreach(states, name, seconds) total += json_number_value(seconds);
+    json_object_foreach(states, name, seconds)
+    {
+        const uint64_t whole = (uint64_t)(json_number_value(seconds) + 0.5);
+        const int padding = self->prefix != NULL && strlen(name) < 12 ? 12 - (int)strlen(name) : 0;
+        begin_row(self, step, self->prefix != NULL ? "      TIME   SHARE  STATE       " : "      TIME   SHARE  STATE");
+        printf(" %4llu:%02u:%02u %6.1f%%  ", (unsigned long long)(whole / 3600), (unsigned)(whole / 60 % 60),
+               (unsigned)(whole % 60), 100 * json_number_value(seconds) / total);
+        cli_print_text(stdout, name, strlen(name));
+        printf("%*s", padding, "");
+        end_row(self, key);
+    }
+}
+
+static void print_row(struct aggregate *self, const json_t *key, const json_t *step)
+{
+    static const char *const names[] = {"min", "max", "mean", "sum", "first", "last", "increase"};
+    begin_row(self, step,
+              "   COUNT  SKIPPED          MIN          MAX         MEAN          SUM        FIRST         LAST");
+    printf(" %8lld %8lld", json_integer_value(json_object_get(step, "count")),
            json_integer_value(json_object_get(step, "skipped")));
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]) - !self->increase; i++) {
         const json_t *number = json_object_get(step, names[i]);
@@ -145,11 +190,7 @@ static void print_row(struct aggregate *self, const json_t *key, const json_t *s
         else
             printf(" %12s", "-");
     }
-    if (self->prefix != NULL) {
-        (void)fputs("  ", stdout);
-        cli_print_text(stdout, json_string_value(key), json_string_length(key));
-    }
-    (void)putchar('\n');
+    end_row(self, key);
 }
 
 /* A page stays text, because building and printing its tree would take longer than the scan. */
@@ -189,7 +230,7 @@ static bool show_step(void *arg, struct json_text name, const struct reading_val
                series->quoted_key.data);
     } else {
         json_auto_t *tree = tree_of(step->text);
-        print_row(self, series->key, tree);
+        (self->states ? print_states : print_row)(self, series->key, tree);
     }
     self->count += (json_int_t)member_of(step->text, "count").number;
     self->skipped += (json_int_t)member_of(step->text, "skipped").number;
@@ -246,6 +287,7 @@ static int fetch_page(struct aggregate *self, json_t **cursor)
     cli_query(&path, "clock", self->clock);
     cli_query(&path, "time_zone", self->zone);
     cli_query(&path, "increase", self->increase ? "true" : NULL);
+    cli_query(&path, "states", self->states ? "true" : NULL);
     cli_query(&path, "resets", self->resets);
     cli_query(&path, "gaps", self->gaps ? "true" : NULL);
     for (size_t i = 0; i < TIMES; i++)
@@ -274,7 +316,7 @@ static uint64_t time_of(const json_t *object, const char *name)
  * of two steps. */
 static bool looks_imported(const struct aggregate *self)
 {
-    if (self->first == NULL || self->first_key_steps > 2)
+    if (self->first == NULL || (self->first_key_steps > 2 && !self->states))
         return false;
     const char *key = json_string_value(json_object_get(self->first, "key"));
     struct cli_common quiet = self->common;
@@ -294,7 +336,11 @@ static bool looks_imported(const struct aggregate *self)
 int cli_aggregate(int argc, char **argv)
 {
     static const struct argp_option options[] = {
-        {"step", OPTION_STEP, "DURATION", 0, "The length of a step, such as 10s, 1h, 1d, 1w, 3mo or 1y (required)", 0},
+        {"step", OPTION_STEP, "DURATION", 0,
+         "The length of a step, such as 10s, 1h, 1d, 1w, 3mo or 1y (this or --shifts is required)", 0},
+        {"shifts", OPTION_SHIFTS, "TIMES", 0, "Start a step at these times of each day, such as 06:00,14:00,22:00", 0},
+        {"states", OPTION_STATES, NULL, 0,
+         "Show the time in each state, such as running or idle, instead of statistics", 0},
         {"time-zone", OPTION_ZONE, "ZONE", 0,
          "Follow the clocks of this zone, such as Europe/Berlin (default: UTC), also in times without an offset", 0},
         {"increase", OPTION_INCREASE, NULL, 0, "Also show the increase of a counter, such as an energy meter", 0},
@@ -323,7 +369,8 @@ int cli_aggregate(int argc, char **argv)
                "digits; --json prints one exact line for each step.\n"
                "Examples:\n"
                "  sluice aggregate barn/north --member celsius --step 1h --clock event\n"
-               "  sluice aggregate --prefix meters/ --step 1mo --time-zone Europe/Berlin --increase\n" CLI_TIME_DOC
+               "  sluice aggregate --prefix meters/ --step 1mo --time-zone Europe/Berlin --increase\n"
+               "  sluice aggregate plc/press --member state --states --shifts 06:00,14:00,22:00\n" CLI_TIME_DOC
                    CLI_EXIT_DOC};
     struct aggregate self = {0};
     json_t *cursor = NULL;
@@ -339,7 +386,10 @@ int cli_aggregate(int argc, char **argv)
                      self.count > 0        ? ""
                      : self.member == NULL ? "; for JSON objects, give --member"
                                            : "; check the spelling of --member");
-    if (code == CLI_OK && self.first == NULL && self.late == 0)
+    if (code == CLI_OK && self.first == NULL && self.late == 0 && self.states)
+        cli_complain(&self.common,
+                     "no states in this range; JSON objects need --member, and imported readings --clock event");
+    else if (code == CLI_OK && self.first == NULL && self.late == 0)
         cli_complain(&self.common,
                      "no readings in this range; imported ones need --clock event, by which late ones do not count");
     if (self.reset_count + self.glitch_count > 0)

@@ -6,8 +6,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/level.h"
 #include "client/objects/objects__.h"
+#include "client/objects/state_times.h"
 #include "client/objects/steps.h"
+#include "core/base/calendar.h"
 #include "core/base/crc.h"
 #include "core/base/detections.h"
 #include "protocol/series/series.h"
@@ -21,7 +24,7 @@
 #define COUNTING_LATE 2U /* as `scanning`: the key's steps come after that */
 
 /* The cursor. Only that of a prefix includes the key, and only that of a request with options the tail and the counter.
- */
+ * A request for states appends its struct state_times. */
 struct progress {
     struct series_counter counter;
     struct series_tail tail;
@@ -57,6 +60,7 @@ struct series_job {
     size_t counter_size; /* 0 without increases */
     struct read_cut cut; /* a lambda's; otherwise it hides nothing */
     struct progress progress;
+    struct state_times states;
     struct bytes keys; /* of the listing, each with a NUL */
     size_t next_key;
     struct bytes data; /* of the current key */
@@ -100,9 +104,11 @@ static uint32_t request_crc(const struct series_job *self);
 
 static void answer(struct series_job *self, bool more)
 {
-    char cursor[TOKEN_TEXT_BYTES(sizeof(self->progress))];
+    char raw[sizeof(self->progress) + sizeof(self->states)], cursor[TOKEN_TEXT_BYTES(sizeof(raw))];
     self->progress.request_crc = request_crc(self);
-    token__encode(TOKEN_SERIES, cursor_start(self), cursor_size(self, self->progress.key_size), cursor);
+    char *end = mempcpy(raw, cursor_start(self), cursor_size(self, self->progress.key_size));
+    end = mempcpy(end, &self->states, self->options.states ? state_times__size(&self->states) : 0);
+    token__encode(TOKEN_SERIES, raw, (size_t)(end - raw), cursor);
     job__answer(&self->job, &(struct sluice_answer){.status = SLUICE_OK,
                                                     .detail = sluice_status_text(SLUICE_OK),
                                                     .objects = self->results.objects,
@@ -126,7 +132,7 @@ static void append_request(struct series_job *self)
     after.request.flags |= self->progress.scanning == COUNTING_LATE ? SERIES_LATE : 0;
     after.tail.reports_increase = self->options.increase;
     after.tail.until_ns = UINT64_MAX;
-    if (self->options.find_run != NULL) {
+    if (self->options.find_run != NULL && !self->options.states) {
         const struct step_run run = self->options.find_run(&self->options.calendar, MIN(after.tail.run_ns, INT64_MAX));
         after.request.step_ns = run.step_ns;
         after.request.origin_ns = after.tail.until_ns = run.until_ns;
@@ -170,6 +176,9 @@ static void scan_from_start(struct series_job *self)
     self->progress.counter = (struct series_counter){0};
     if (self->options.increase && self->wanted.time_from_ns > 0)
         self->progress.tail.lookback = SERIES_LOOKBACK_DUE;
+    if (self->options.states && self->wanted.time_from_ns > 0 && self->progress.incomplete == 0)
+        self->progress.tail.lookback = SERIES_LOOKBACK_RUNNING;
+    self->states = (struct state_times){0};
     self->data.size = 0;
     self->taken = 0;
     ask_slice(self);
@@ -225,6 +234,22 @@ static bool keep_result(struct series_job *self)
                                                               .lost = self->progress.incomplete != 0});
 }
 
+/* AGAIN: the page is full, and the next one reads this slice again. */
+static enum sluice_status take_states(struct series_job *self, struct slice records, bool is_last)
+{
+    const uint64_t to_ns = self->wanted.time_to_ns != 0 ? self->wanted.time_to_ns : UINT64_MAX;
+    struct state_page page = {.series = &self->wanted,
+                              .options = &self->options,
+                              .out = &self->data,
+                              .bytes_max = PAGE_BYTES - MIN(self->results.bytes, PAGE_BYTES),
+                              .steps_left = self->left - self->taken};
+    enum sluice_status status = state_times__add(&self->states, &page, records);
+    if (status == SLUICE_OK && is_last)
+        status = state_times__finish(&self->states, &page, MIN(to_ns, self->progress.at));
+    self->taken = self->left - page.steps_left;
+    return status;
+}
+
 static enum sluice_status take_slice(struct series_job *self, const struct reply *reply)
 {
     struct table_head head = {0};
@@ -235,7 +260,13 @@ static enum sluice_status take_slice(struct series_job *self, const struct reply
     const uint8_t *data = reply->body + state_size;
     const size_t size = reply->body_size - state_size;
     memcpy(&head, data, MIN(size, sizeof(head)));
-    const size_t steps = self->options.detections ? 0 : size / step_size;
+    self->fixed = (reply->flags & WIRE_FLAG_CLOSED) != 0;
+    const bool states = self->options.states && self->progress.scanning != COUNTING_LATE;
+    const enum sluice_status status =
+        states ? take_states(self, (struct slice){data, size}, (reply->flags & WIRE_FLAG_MORE) == 0) : SLUICE_OK;
+    if (status != SLUICE_OK)
+        return status;
+    const size_t steps = self->options.detections || states ? 0 : size / step_size;
     const size_t count = self->wanted.step_ns != 0 ? steps : head.rows;
     if (count > self->left - self->taken)
         return SLUICE_INTERNAL;
@@ -243,8 +274,7 @@ static enum sluice_status take_slice(struct series_job *self, const struct reply
     memcpy(&self->progress.tail, reply->body + sizeof(struct series_position), self->tail_size);
     memcpy(&self->progress.counter, data - self->counter_size, self->counter_size);
     self->taken += (uint32_t)count;
-    self->fixed = (reply->flags & WIRE_FLAG_CLOSED) != 0;
-    return bytes_append(&self->data, data, size);
+    return states ? SLUICE_OK : bytes_append(&self->data, data, size);
 }
 
 static void next_key(struct series_job *self);
@@ -293,8 +323,10 @@ static void slice_came(struct ask *ask, const struct reply *reply)
     const bool full = self->taken == self->left || self->results.bytes + self->data.size >= PAGE_BYTES ||
                       clock_monotonic_ns() >= self->until_ns;
     progress->epoch = epoch;
-    progress->scanning = (reply->flags & WIRE_FLAG_MORE) != 0;
-    if (status != SLUICE_OK)
+    progress->scanning = (reply->flags & WIRE_FLAG_MORE) != 0 || status == SLUICE_AGAIN;
+    if (status == SLUICE_UNPROCESSABLE)
+        job__refuse(&self->job, status, STATE_TIMES_ERROR " (key %.*s)", (int)progress->key_size, progress->key);
+    else if (status != SLUICE_OK && status != SLUICE_AGAIN)
         job__fail(&self->job, status, sluice_status_text(status));
     else if (progress->scanning != 0 && !full)
         ask_slice(self);
@@ -399,7 +431,12 @@ static void go(struct job *job)
     char detail[HISTORY_DETAIL_BYTES];
     if (!self->resumes)
         self->progress.history = history__stamp(map);
-    if (self->resumes && !history__continues(map, self->progress.history, self->progress.at, scope, detail))
+    const bool too_early = self->options.states && map->level < SERIES_RECORDS_LEVEL;
+    if (too_early && sluice__level_pending(job->client))
+        job__refuse(job, SLUICE_UNAVAILABLE, LEVEL_PENDING_ERROR);
+    else if (too_early)
+        job__refuse(job, SLUICE_UNPROCESSABLE, "this read needs release 0.8.0 on every node; upgrade all nodes first");
+    else if (self->resumes && !history__continues(map, self->progress.history, self->progress.at, scope, detail))
         job__refuse(job, SLUICE_GONE, "%s", detail);
     else if (self->progress.scanning != 0)
         ask_slice(self);
@@ -416,8 +453,10 @@ static uint32_t request_crc(const struct series_job *self)
     const struct sluice_series *wanted = &self->wanted;
     const uint64_t parts[] = {crc32c(&self->request, sizeof(self->request)), crc32c(wanted->key, wanted->key_size),
                               wanted->time_to_ns, wanted->by_object_time, wanted->prefix};
-    const uint32_t options = crc32c(&self->options.calendar, sizeof(self->options.calendar)) + self->options.increase +
-                             2U * self->options.resets + (uint32_t)self->counter_size;
+    const struct calendar *calendar = &self->options.calendar;
+    const size_t calendar_size = calendar->shifts.count != 0 ? sizeof(*calendar) : offsetof(struct calendar, shifts);
+    const uint32_t options = crc32c(calendar, calendar_size) + self->options.increase + 2U * self->options.resets +
+                             (uint32_t)self->counter_size;
     /* A gateway of an earlier release must refuse a cursor whose position it would misread. */
     return crc32c(parts, sizeof(parts)) ^ (self->tail_size != 0 ? options : 0) ^
            (self->progress.scanning == COUNTING_LATE);
@@ -429,11 +468,16 @@ static bool read_cursor(struct series_job *self, const char *cursor)
     struct progress *progress = &self->progress;
     const struct sluice_series *wanted = &self->wanted;
     const char *why;
+    char raw[sizeof(*progress) + sizeof(self->states)];
     size_t size;
     self->resumes = true;
-    if (!token__read(TOKEN_SERIES, cursor, cursor_start(self), cursor_size(self, sizeof(progress->key)), &size) ||
-        size != cursor_size(self, progress->key_size) || progress->request_crc != request_crc(self) ||
-        progress->at == 0)
+    if (!token__read(TOKEN_SERIES, cursor, raw, sizeof(raw), &size))
+        return false;
+    memcpy(cursor_start(self), raw, MIN(size, cursor_size(self, sizeof(progress->key))));
+    const size_t used = cursor_size(self, progress->key_size);
+    if (progress->key_size > sizeof(progress->key) || used > size || progress->request_crc != request_crc(self) ||
+        progress->at == 0 ||
+        (self->options.states ? !state_times__load(&self->states, raw + used, size - used) : used != size))
         return false;
     if (!wanted->prefix)
         set_key(progress, wanted->key);
@@ -470,6 +514,8 @@ static bool init(struct series_job *self, const struct sluice_series *request, c
                                                      (cut != NULL ? SERIES_DELAYED : 0)};
     if (self->options.detections)
         self->request.flags |= SERIES_DETECTIONS;
+    if (self->options.states)
+        self->request.flags |= SERIES_STATES;
     if (request->member != NULL)
         memcpy(self->request.member, request->member, strlen(request->member));
     self->cut = cut != NULL ? *cut : (struct read_cut){.time = UINT64_MAX, .until = UINT64_MAX};
@@ -492,7 +538,7 @@ static void start(struct sluice_client *client, const struct sluice_series *requ
         return;
     if (options != NULL)
         self->options = *options;
-    if (self->options.find_run != NULL || self->options.increase)
+    if (self->options.find_run != NULL || self->options.increase || self->options.states)
         self->tail_size = sizeof(struct series_tail);
     if (self->options.increase)
         self->counter_size = sizeof(struct series_counter);
@@ -522,4 +568,33 @@ void sluice__series_with(struct sluice_client *client, const struct sluice_serie
 void sluice_series(struct sluice_client *client, const struct sluice_series *request, sluice_done done, void *arg)
 {
     start(client, request, NULL, NULL, done, arg);
+}
+
+/* Returns NULL, or a static message. */
+static const char *choose_steps(const struct sluice_aggregate *options, struct sluice_series *request,
+                                struct step_options *out)
+{
+    struct step_length length = {.ns = request->step_ns};
+    if (options->size < sizeof(*options))
+        return "set the size of struct sluice_aggregate to its sizeof";
+    if ((options->step != NULL) == (request->step_ns != 0))
+        return "give either step or step_ns";
+    if (options->step != NULL && !calendar_parse_step(options->step, &length))
+        return "step must be " STEP_EXPECTED;
+    request->step_ns = length.ns;
+    out->states = options->states;
+    return calendar_choose(length, options->time_zone, request->origin_ns, out);
+}
+
+void sluice_aggregate(struct sluice_client *client, const struct sluice_series *request,
+                      const struct sluice_aggregate *options, sluice_done done, void *arg)
+{
+    struct sluice_series series = *request;
+    struct step_options chosen = {0};
+    const char *why = choose_steps(options, &series, &chosen);
+    struct job *refused = why == NULL ? NULL : job__create(client, sizeof(*refused), &request->call, done, arg, NULL);
+    if (why == NULL)
+        start(client, &series, &chosen, NULL, done, arg);
+    else if (refused != NULL)
+        job__refuse(refused, SLUICE_INVALID, "%s", why);
 }

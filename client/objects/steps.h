@@ -1,4 +1,4 @@
-/* Aggregates by a calendar, and of counters. The caller supplies the calendar, so libsluice needs no time zones. */
+/* Aggregates with all options of the gateway. */
 #ifndef CLIENT_OBJECTS_STEPS_H
 #define CLIENT_OBJECTS_STEPS_H
 

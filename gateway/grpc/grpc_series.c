@@ -4,15 +4,17 @@
 #include <string.h>
 
 #include "api/proto/sluice.pb-c.h"
+#include "core/base/calendar.h"
 #include "gateway/grpc/protowire.h"
 #include "gateway/service/data/series.h"
 #include "gateway/service/times.h"
-#include "gateway/text/calendar.h"
 #include "protocol/series/series.h"
 
 #define FIELD_SERIES 1U /* of the response */
 #define FIELD_KEY    1U /* of a series */
 #define FIELD_STEPS  2U
+#define FIELD_START  1U /* of a step */
+#define FIELD_STATES 14U
 
 static enum sluice_status pack_step(const struct sluice_step *step, bool increase, struct bytes *out)
 {
@@ -36,16 +38,41 @@ static enum sluice_status pack_step(const struct sluice_step *step, bool increas
     return status == SLUICE_OK ? protowire_append(out, &message.base) : status;
 }
 
-static enum sluice_status pack_series(const struct sluice_object *series, bool increase, struct bytes *out)
+static enum sluice_status pack_states(const struct sluice_state_time *states, size_t count, struct bytes *out)
+{
+    struct bytes step = {0};
+    enum sluice_status status = SLUICE_OK;
+    for (size_t i = 0; status == SLUICE_OK && i < count; i++) {
+        Sluice__V1__AggregateResponse__State message = SLUICE__V1__AGGREGATE_RESPONSE__STATE__INIT;
+        message.name = (char *)states[i].state;
+        message.duration_ns = states[i].duration_ns;
+        status = protowire_append_head(&step, FIELD_STATES, protobuf_c_message_get_packed_size(&message.base));
+        if (status == SLUICE_OK)
+            status = protowire_append(&step, &message.base);
+        if (status != SLUICE_OK || (i + 1 < count && states[i + 1].start_ns == states[i].start_ns))
+            continue;
+        status = protowire_append_varint(&step, FIELD_START, (uint64_t)states[i].start_ns);
+        if (status == SLUICE_OK)
+            status = protowire_append_field(out, FIELD_STEPS, step.data, step.size);
+        step.size = 0;
+    }
+    bytes_free(&step);
+    return status;
+}
+
+static enum sluice_status pack_series(const struct sluice_object *series, const Sluice__V1__AggregateRequest *request,
+                                      struct bytes *out)
 {
     Sluice__V1__AggregateResponse__Series message = SLUICE__V1__AGGREGATE_RESPONSE__SERIES__INIT;
-    const size_t size = series_step_size(increase);
+    const size_t size = series_step_size(request->increase);
     struct bytes packed = {0};
     message.incomplete = series->lost;
     message.late = series->version;
     enum sluice_status status = protowire_append_field(&packed, FIELD_KEY, series->key, series->key_size);
-    for (size_t i = 0; status == SLUICE_OK && i < series->data_size / size; i++)
-        status = pack_step((const void *)((const char *)series->data + i * size), increase, &packed);
+    if (status == SLUICE_OK && request->states)
+        status = pack_states(series->data, series->data_size / sizeof(struct sluice_state_time), &packed);
+    for (size_t i = 0; status == SLUICE_OK && !request->states && i < series->data_size / size; i++)
+        status = pack_step((const void *)((const char *)series->data + i * size), request->increase, &packed);
     if (status == SLUICE_OK)
         status = protowire_append(&packed, &message.base);
     if (status == SLUICE_OK)
@@ -58,7 +85,7 @@ static void done(void *arg, const struct sluice_answer *answer)
 {
     Sluice__V1__AggregateResponse response = SLUICE__V1__AGGREGATE_RESPONSE__INIT;
     struct rpc *self = arg;
-    const bool increase = ((const Sluice__V1__AggregateRequest *)self->request)->increase;
+    const Sluice__V1__AggregateRequest *request = (const Sluice__V1__AggregateRequest *)self->request;
     struct rpc_message message = {0};
     if (answer->status != SLUICE_OK) {
         rpc_fail_answer(arg, answer);
@@ -70,7 +97,7 @@ static void done(void *arg, const struct sluice_answer *answer)
     response.closed = answer->fixed;
     enum sluice_status status = protowire_append(&message.head, &response.base);
     for (size_t i = 0; status == SLUICE_OK && i < answer->object_count; i++)
-        status = pack_series(&answer->objects[i], increase, &message.head);
+        status = pack_series(&answer->objects[i], request, &message.head);
     if (status == SLUICE_OK) {
         rpc_succeed(arg, &message);
     } else {
@@ -88,7 +115,7 @@ static const char *request_error(const Sluice__V1__AggregateRequest *request, bo
         return "step_ns is missing";
     if (request->step[0] != '\0' && request->step_ns != 0)
         return "give either step or step_ns";
-    if (request->step_ns == 0 && !step_length_parse(request->step, step))
+    if (request->step_ns == 0 && !calendar_parse_step(request->step, step))
         return "step must be " STEP_EXPECTED;
     if (request->clock != SLUICE__V1__CLOCK__PLATFORM && request->clock != SLUICE__V1__CLOCK__OBJECT)
         return "clock must be platform or object";
@@ -100,7 +127,7 @@ static const char *request_error(const Sluice__V1__AggregateRequest *request, bo
 static void aggregate(struct rpc *self, struct sluice_series *series, struct step_length step)
 {
     const Sluice__V1__AggregateRequest *request = (const Sluice__V1__AggregateRequest *)self->request;
-    struct step_options options = {.increase = request->increase};
+    struct step_options options = {.increase = request->increase, .states = request->states};
     const char *zone = request->time_zone[0] != '\0' ? request->time_zone : NULL;
     const char *error = calendar_choose(step, zone, series->origin_ns, &options);
     if (error == NULL)

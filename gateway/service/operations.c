@@ -50,7 +50,8 @@
                    {QUERY("to", TEXT), .field = "time_to_ns"}, AT, CURSOR
 #define STEPS      {QUERY("step", TEXT), .required = true, .hint = "a duration such as 1h", .field = "step_ns"}, \
                    {QUERY("origin", TEXT), .field = "origin_ns"}, {QUERY("gaps", FLAG)}, LIMIT, \
-                   {QUERY("time_zone", TEXT)}, {QUERY("increase", FLAG)}, {QUERY("resets", TEXT)}
+                   {QUERY("time_zone", TEXT)}, {QUERY("increase", FLAG)}, {QUERY("resets", TEXT)}, \
+                   {QUERY("states", FLAG)}
 #define POINTS     {QUERY("precision", TEXT)}, {QUERY("backfill", FLAG)}, {QUERY("evict", FLAG)}, \
                    {QUERY("replace", FLAG)}, {BODY("points", BYTES)}
 #define ADDRESSES  {MEMBER("addresses", TEXTS)}

@@ -3,8 +3,11 @@
 #ifndef PROTOCOL_SERIES_SERIES_H
 #define PROTOCOL_SERIES_SERIES_H
 
+#include <string.h>
+
 #include "api/sluice_series.h"
 #include "protocol/series/counter.h"
+#include "protocol/text/json_scan.h"
 
 /* The client returns it with the next request. Nodes therefore keep no state, and a sum does not depend on where the
  * slices end. All zero at first. */
@@ -26,6 +29,34 @@ _Static_assert(sizeof(struct series_position) == 104, "frozen layout");
  * versions, which is where an outage's backlog lies, and the key's newest SERIES_LATE_REACH. */
 #define SERIES_LATE       0x200U
 #define SERIES_LATE_REACH 5000U
+/* Instead of steps, a record with the state's name for the slice's first state and for each change. A delete has an
+ * empty name. The lookback of the tail finds the state at from_ns. */
+#define SERIES_STATES 0x400U
+constexpr uint32_t SERIES_RECORDS_LEVEL = 8;
+
+/* It is not aligned, and is followed by its text. */
+struct [[gnu::packed]] series_record {
+    uint64_t time_ns;
+    uint32_t size;
+};
+_Static_assert(sizeof(struct series_record) == 12, "frozen layout");
+
+/* Takes the next record from `rest`. False: it has no whole one. */
+static inline bool series_record_next(struct json_text *rest, uint64_t *time_ns, struct json_text *text)
+{
+    struct series_record record;
+    if (rest->size < sizeof(record))
+        return false;
+    memcpy(&record, rest->data, sizeof(record));
+    if (record.size > rest->size - sizeof(record))
+        return false;
+    *time_ns = record.time_ns;
+    *text = (struct json_text){rest->data + sizeof(record), record.size};
+    *rest = (struct json_text){text->data + text->size, rest->size - sizeof(record) - text->size};
+    return true;
+}
+
+_Static_assert(sizeof(struct sluice_state_time) == 144, "frozen layout");
 
 struct series_request {
     struct series_position position;

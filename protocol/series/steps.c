@@ -28,5 +28,7 @@ const char *step_options_set_resets(struct step_options *self, const char *text)
     self->has_resets = text != NULL;
     if (text != NULL && !counter_resets_parse(text, &self->resets))
         return "resets must be " COUNTER_RESETS_EXPECTED;
+    if (self->increase && self->states)
+        return "give either increase or states";
     return text != NULL && !self->increase ? "resets needs increase" : NULL;
 }

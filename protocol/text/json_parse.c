@@ -169,6 +169,15 @@ bool json_string_equals(struct json_text quoted, struct json_text plain)
     return next_byte(&decoder) < 0;
 }
 
+size_t json_string_decode(struct json_text quoted, char *out, size_t capacity)
+{
+    struct decoder decoder = decoder_of(quoted);
+    size_t size = 0;
+    for (int byte = next_byte(&decoder); byte >= 0 && size < capacity; byte = next_byte(&decoder))
+        out[size++] = (char)byte;
+    return size;
+}
+
 /* --- Objects and arrays --- */
 
 /* NOLINTNEXTLINE(misc-no-recursion): at most depth_max deep. */

@@ -203,5 +203,7 @@ struct json_items {
 /* Both compare what a valid string means, in the order of UTF-8. `quoted` has its quotes; `plain` has no escapes. */
 int json_string_compare(struct json_text quoted, struct json_text other_quoted);
 bool json_string_equals(struct json_text quoted, struct json_text plain);
+/* Writes at most `capacity` bytes of the text, without a NUL, and returns their number. */
+size_t json_string_decode(struct json_text quoted, char *out, size_t capacity);
 
 #endif

@@ -7,8 +7,8 @@
 #define PACKAGE_MODULES                                                                                                \
     "__init__ _align _async _bulk _calendar _cast _client _columns _context _counter _dask _errors _frames _http "     \
     "_json _labels _folder _large _objects "                                                                           \
-    "_pickle _proxy _query _register _remote _resample _rows _shapes _source _tensor _time _timeline _values _watch "  \
-    "_writes"
+    "_pickle _proxy _query _register _remote _resample _rows _shapes _source _states _tensor _time _timeline _values " \
+    "_watch _writes"
 
 #define ARROW_MODULES                                                                                                  \
     "arrow/__init__ arrow/_batches arrow/_history arrow/_library arrow/_records arrow/_stream arrow/_types"

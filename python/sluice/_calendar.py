@@ -1,4 +1,4 @@
-"""Where the steps of an aggregate start. gateway/text/calendar.cc has the same rules."""
+"""Where the steps of an aggregate start. core/base/calendar.cc has the same rules."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from ._values import need
 MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86400 * SECOND
 OFFSET_UNIT = 15 * MINUTE  # of all zones since 1980
 SHIFT_MAX = 3 * HOUR  # by which clocks are put back
+SHIFTS_MAX = 24
 # With those spellings of pandas that mean the same. Its W, M and Y label a step by its end.
 UNITS = {**_time.UNITS, "S": SECOND, "m": MINUTE, "min": MINUTE, "T": MINUTE, "h": HOUR, "H": HOUR, "d": DAY, "D": DAY, "w": 7 * DAY}
 MONTHS = {"mo": 1, "MS": 1, "QS": 3, "y": 12, "YS": 12}
@@ -28,6 +29,14 @@ def _parse(step: str) -> tuple[int, str]:
     if unit not in UNITS | MONTHS or (decimals and unit in ("w", *MONTHS)):
         raise ValueError(f'a step is a duration such as "10s" or "1h", or whole days, weeks, months or years, such as "1d", "1w", "3mo" or "1y", not {step!r}')
     return int(whole + decimals or 1) * (UNITS.get(unit) or MONTHS[unit] * 30 * DAY) // int(10 ** len(decimals)), unit
+
+
+def _parse_shifts(text: str) -> list[timedelta]:
+    matches = [re.fullmatch(r"(?a)([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?", each) for each in text.replace(",", " ").split()]
+    shifts = [timedelta(hours=int(each[1]), minutes=int(each[2]), seconds=int(each[3] or 0)) for each in matches if each]
+    if len(shifts) < len(matches) or len(shifts) > SHIFTS_MAX:
+        raise ValueError(f'shifts are up to {SHIFTS_MAX} times of day, such as "06:00,14:00,22:00", not {text!r}')
+    return shifts
 
 
 def find_zone(name: str) -> tzinfo:
@@ -47,6 +56,11 @@ class Steps:
     """A division of time into steps, which are fixed or follow the clocks of a zone."""
 
     def __init__(self, step: _time.Duration | str, origin: _time.Time | None, time_zone: str | tzinfo | None) -> None:
+        self._shifts = _parse_shifts(step) if isinstance(step, str) and ":" in step else []
+        if self._shifts:
+            if origin is not None:
+                raise ValueError("shifts name their own starts, so they take no origin")
+            step, time_zone = "1d", time_zone or "UTC"
         self.ns, unit = _parse(step) if isinstance(step, str) else (_time.duration_ns(step, "step"), "ns")
         if not 0 < self.ns <= _time.LATEST:
             raise ValueError(f"a step must be positive and at most 292 years, not {step!r}")
@@ -63,6 +77,7 @@ class Steps:
             self.origin_ns %= self.ns
             return
         self.calendar_step = f"{self._months}mo" if self._months else f"{self.ns // UNITS['w']}w" if unit == "w" else f"{self.ns}ns"
+        self.calendar_step = ",".join(map(str, self._shifts)) or self.calendar_step
         self._origin = self._local(self.origin_ns // SECOND) if self.origin_ns else datetime(1970, 1, 5 if unit == "w" else 1, tzinfo=self._zone)
         self._check_calendar()
 
@@ -86,13 +101,13 @@ class Steps:
             return (12 * (local.year - origin.year) + local.month - origin.month) // self._months
         return _time.duration_ns(local - origin, "time") // self.ns
 
-    def _borders(self, index: int) -> Iterator[int]:
+    def _borders(self, index: int, shift: timedelta) -> Iterator[int]:
         """In seconds."""
         if self._months:
             years, month = divmod(self._origin.month - 1 + index * self._months, 12)
             local = self._origin.replace(year=self._origin.year + years, month=month + 1)
         else:
-            local = self._origin + timedelta(seconds=index * self.ns // SECOND)
+            local = self._origin + timedelta(seconds=index * self.ns // SECOND) + shift
         first, second = (int(local.replace(fold=fold).timestamp()) for fold in (0, 1))
         if first > second:  # the clocks jump over it, between these two
             yield second + bisect.bisect_left(range(second, first), local, key=self._local)
@@ -110,6 +125,7 @@ class Steps:
             return numpy.arange(len(fixed)) * self.ns + fixed.start
         margin = 2 + SHIFT_MAX // self.ns
         indexes = range(self._index(low) - margin, self._index(high) + margin + 1)
-        borders = numpy.unique(numpy.fromiter((each for index in indexes for each in self._borders(index)), "int64"))
+        shifts = self._shifts or [timedelta()]
+        borders = numpy.unique(numpy.fromiter((each for index in indexes for shift in shifts for each in self._borders(index, shift)), "int64"))
         first, end = borders.searchsorted([low // SECOND, high // SECOND], "right")
         return borders[first - 1:end] * SECOND

@@ -70,7 +70,7 @@ class ContextSource(Source):
         return found[::-1]
 
     def scan(self, scan: Scan) -> Iterator[bytes]:
-        if scan.calendar_step or scan.resets:
+        if scan.calendar_step or scan.resets or scan.states:
             raise Unsuited
         try:
             yield from self._context._series(scan._replace(cut=self.horizon(scan.clock, scan.cut)))

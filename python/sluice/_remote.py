@@ -152,6 +152,8 @@ class RemoteSource(Source):
             query |= {"step": f"{scan.step_ns}ns", "origin": _text(scan.origin_ns or None), "limit": PAGE_MAX}
         if scan.resets:
             query |= {"increase": True, "resets": scan.resets}
+        if scan.states:
+            query["states"] = True
         if scan.calendar_step:
             query |= {"step": scan.calendar_step, "time_zone": scan.time_zone}
         path = _http.path("aggregates" if scan.step_ns else "columns", scan.key)

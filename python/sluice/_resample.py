@@ -10,7 +10,7 @@ import math
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from . import _counter, _errors
+from . import _counter, _errors, _states
 from ._calendar import Steps
 from ._columns import FLOAT, MISSING, OBJECT, Column, Member, Table
 from ._frames import Frames, Identity, identity
@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 STEP = [(name, "<i8") for name in ("start", "count", "skipped")] + [(name, "<f8") for name in ("min", "max", "sum", "mean", "first", "last")]
 TALLY = [("increase", "<f8"), ("resets", "<u4"), ("glitches", "<u4"), ("unconfirmed", "<u4"), ("reserved", "<u4")]  # struct counter_tally
 COUNTER_STEP = STEP + TALLY
-TOTALS = ("count", "skipped", "sum", *dict(TALLY))  # which are 0 in an empty step
+STATES = "states"  # in place of a rule for resets
+TOTALS = ("count", "skipped", "sum", "seconds", *dict(TALLY))  # which are 0 in an empty step
 LOOKBACK_ROWS = (4, 128, _counter.LOOKBACK_ROWS + 1)
 
 
@@ -100,6 +101,10 @@ class Resampler:
         """1 for a step whose last number may be a glitch, while the key has no later one. Its `increase()` can still change."""
         return self._statistic("unconfirmed", "auto")
 
+    def states(self) -> Tensor:
+        """The seconds in each state, as a member for each. A state lasts until the next reading, and the last one until the slice ends or now."""
+        return self._statistic("seconds", STATES)
+
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         """For DuckDB, Polars and PyArrow. The columns are `time` and the statistics but a counter's; for whole objects, `member.statistic`."""
         from .arrow import _batches, _stream
@@ -114,26 +119,48 @@ class Resampler:
         result._time_zone = self._division.time_zone
         return result
 
-    def _in_store(self, cut: Cut, resets: str) -> _Summary:
+    def _scan(self, cut: Cut) -> Scan:
         if self._tensor._dtype is not None:  # raw bytes could look like digits
             raise Unsuited
-        numpy, division = need("numpy"), self._division
-        scan = self._tensor._scan(cut)._replace(step_ns=division.ns, origin_ns=division.origin_ns, calendar_step=division.calendar_step,
-                                                time_zone=division.time_zone, resets=resets)
+        division = self._division
+        return self._tensor._scan(cut)._replace(step_ns=division.ns, origin_ns=division.origin_ns, calendar_step=division.calendar_step,
+                                                time_zone=division.time_zone)
+
+    def _starts(self, found: Any) -> Any:
+        """With the empty steps between those that the store has found."""
+        starts = self._division.starts(found)
+        if self._division.calendar_step and not need("numpy").isin(found, starts).all():  # the gateway has another release of tzdata
+            raise Unsuited
+        return starts
+
+    def _states_in_store(self, cut: Cut) -> _Summary:
+        scan = self._scan(cut)
+        if scan.is_empty:
+            raise Unsuited
+        scan = scan._replace(states=True, end=scan.end and min(scan.end + 1, LATEST))  # a state also lasts through the last nanosecond
+        found = need("numpy").frombuffer(b"".join(self._tensor._timeline.source.scan(scan)), _states.STATE_TIME)
+        if not len(found):  # perhaps a format that only Python decodes
+            raise Unsuited
+        return _Summary(cut(), self._starts(found["start"]), _states.by_state(found))
+
+    def _in_store(self, cut: Cut, resets: str) -> _Summary:
+        if resets == STATES:
+            return self._states_in_store(cut)
+        numpy, scan = need("numpy"), self._scan(cut)._replace(resets=resets)
         steps = numpy.frombuffer(b"" if scan.is_empty else b"".join(self._tensor._timeline.source.scan(scan)), COUNTER_STEP if resets else STEP)
         if len(steps) and not steps["count"].any():  # perhaps whole objects, or a format that only Python decodes
             raise Unsuited
         rows = self._tensor._known if cut is self._tensor._cut else None
         if rows is not None and (steps["count"] + steps["skipped"]).sum() < len(rows.times):  # reading the rows says which are gone
             raise Unsuited
-        starts = division.starts(steps["start"])
-        if division.calendar_step and not numpy.isin(steps["start"], starts).all():  # the gateway has another release of tzdata
-            raise Unsuited
-        return _Summary(cut(), starts, {None: steps})
+        return _Summary(cut(), self._starts(steps["start"]), {None: steps})
 
     def _in_python(self, cut: Cut, resets: str) -> _Summary:
         numpy = need("numpy")
         tensor = self._tensor if cut is self._tensor._cut else self._tensor._view(self._tensor._axis, cut)
+        if resets == STATES:
+            found = _states.from_rows(tensor, cut, self._division)
+            return _Summary(cut(), self._division.starts(found["start"]), _states.by_state(found))
         columns, present = _numbers(tensor), tensor.present
         times = tensor.times.view("int64")[present]
         order = times.argsort(kind="stable")
@@ -311,7 +338,7 @@ class _Plan:
         for name in members:
             values = summary.column(name, self.statistic).astype(float)
             columns[name] = Column(values, numpy.where(numpy.isnan(values), MISSING, FLOAT).astype("u1"))
-        if self.statistic not in ("count", "skipped") and (skipped := sum(int(each["skipped"].sum()) for each in members.values())):
+        if self.statistic not in ("count", "skipped", "seconds") and (skipped := sum(int(each["skipped"].sum()) for each in members.values())):
             _errors.warn(f"{timeline.key}: resample skipped values that are missing or not numbers ({skipped:,}); see its .skipped()")
         return Packed.of(_Result(Scan(timeline.key, timeline.clock, None, None, cut()), Table(times, columns)), times, columns[None].kinds != MISSING)
 

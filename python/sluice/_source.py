@@ -32,6 +32,7 @@ class Scan(NamedTuple):
     time_zone: str = "UTC"
     resets: str = ""
     """Not empty: with a counter's increases."""
+    states: bool = False
     rows_max: int = 0
     """Not 0: the reader gives up after more rows than this, so a page needs only one further row."""
 

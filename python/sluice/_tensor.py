@@ -135,7 +135,9 @@ class Tensor(Portable):
         return self._view(lambda cut: self._as_of([_time.time_ns(each, clock, cut) for each in given], cut).fresh(clock, tolerance_ns))
 
     def resample(self, step: _time.Duration | str, *, origin: _time.Time | None = None, time_zone: str | tzinfo | None = None) -> Resampler:
-        """Groups the rows by steps such as "1h", "1d", "1w", "3mo" or "1y", on the clocks of `time_zone`. A step starts at `origin`."""
+        """Groups the rows by steps such as "1h", "1d", "1w", "3mo" or "1y", or by shifts such as "06:00,14:00,22:00", on the clocks of `time_zone`.
+
+        A step starts at `origin`."""
         return Resampler(self, Steps(step, origin, time_zone))
 
     @property

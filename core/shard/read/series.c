@@ -1,4 +1,5 @@
-/* A slice's body begins with the position at which the next slice goes on, followed by steps, rows or events.
+/* A slice's body begins with the position at which the next slice goes on, followed by steps, rows, events or
+ * records.
  *
  * Invariants: the position passes a version only once that is counted, and a slice has at most `limit` steps or rows.
  * The position and the counter come from the client, so no assertion may rely on their contents. */
@@ -11,12 +12,14 @@
 
 #include "core/base/audit.h"
 #include "core/base/detections.h"
+#include "core/base/state_name.h"
 #include "core/shard/machine/machine_timing.h"
 #include "core/shard/read/history.h"
 #include "core/shard/read/read_cut.h"
 #include "core/shard/read/superseded.h"
 #include "core/versions/readings/backdated.h"
 #include "protocol/series/series.h"
+#include "protocol/series/steps.h"
 #include "protocol/series/table.h"
 #include "protocol/stored_type.h"
 
@@ -43,7 +46,9 @@ struct scan {
     uint32_t visited, work, page_work, page_work_min;
     struct detections *detections; /* NULL: steps or columns */
     struct detection_event picture, late_times, late_commits;
-    uint64_t late_since; /* not 0: only the late versions from this commit timestamp on */
+    uint64_t late_since;                    /* not 0: only the late versions from this commit timestamp on */
+    char state[SLUICE_STATE_BYTES_MAX + 1]; /* of the slice's last record */
+    bool has_state;
     bool by_event_time;
     bool looks_back;  /* this slice searches for the number before the range */
     bool looks_ahead; /* or for the one after an unconfirmed number */
@@ -64,8 +69,7 @@ static bool has_open_step(const struct scan *self)
 
 static uint64_t step_start(const struct series_request *request, uint64_t time)
 {
-    const uint64_t step = request->step_ns, phase = time % step, origin = request->origin_ns % step;
-    return time - (phase >= origin ? phase - origin : step - origin + phase);
+    return step_start_of(request->step_ns, request->origin_ns, time);
 }
 
 static void open_step(struct scan *self, uint64_t time)
@@ -220,7 +224,7 @@ static bool start_lookahead(struct scan *self)
     return true;
 }
 
-/* These five take an empty text for a value that is not readable. False: the slice ends before this version. */
+/* These six take an empty text for a value that is not readable. False: the slice ends before this version. */
 static bool seek_previous(struct scan *self, struct json_text text)
 {
     struct series_counter *counter = &self->counter;
@@ -289,6 +293,36 @@ static bool add_row(struct scan *self, const struct version *version, uint64_t t
                    (unsigned long long)version->version);
     self->status = SLUICE_UNPROCESSABLE;
     return false;
+}
+
+static bool send_record(struct scan *self, uint64_t time, struct json_text text)
+{
+    const struct series_record record = {time, (uint32_t)text.size};
+    if (self->slice->body.size >= READING_BYTES_MAX)
+        return false;
+    self->status = bytes_append(&self->slice->body, &record, sizeof(record));
+    if (self->status == SLUICE_OK)
+        self->status = bytes_append(&self->slice->body, text.data, text.size);
+    return self->status == SLUICE_OK;
+}
+
+static bool wants_states(const struct scan *self)
+{
+    return (self->request.flags & SERIES_STATES) != 0;
+}
+
+static bool add_state(struct scan *self, const struct version *version, uint64_t time, struct json_text text)
+{
+    char name[sizeof(self->state)] = "";
+    if (((version->flags & VERSION_TOMBSTONE) == 0 && !state_name_find(text, &self->path, name)) ||
+        (self->has_state && strcmp(name, self->state) == 0))
+        return true;
+    if (!send_record(self, MAX(time, self->request.from_ns), (struct json_text){name, strlen(name)}))
+        return false;
+    memcpy(self->state, name, sizeof(name));
+    self->has_state = true;
+    self->tail.lookback = SERIES_LOOKBACK_NONE;
+    return !self->looks_back;
 }
 
 static bool is_picture(const struct version *version)
@@ -372,6 +406,7 @@ static bool take(struct scan *self, const struct version *version, uint64_t time
         self->request.position.eager = needed;
     const bool taken = self->table != NULL        ? add_row(self, version, time, text)
                        : self->detections != NULL ? add_result(self, version, time, text)
+                       : wants_states(self)       ? add_state(self, version, time, text)
                        : self->looks_back         ? seek_previous(self, text)
                        : self->looks_ahead        ? seek_next(self, text)
                                                   : add_to_step(self, MIN(time, INT64_MAX), text);
@@ -390,7 +425,7 @@ static bool visit(void *arg, const struct version *version)
     struct scan *self = arg;
     struct series_position *position = &self->request.position;
     const uint64_t time = self->by_event_time ? version->object_time : version->time;
-    bool shown = (self->table != NULL || (version->flags & VERSION_TOMBSTONE) == 0) &&
+    bool shown = (self->table != NULL || wants_states(self) || (version->flags & VERSION_TOMBSTONE) == 0) &&
                  (time >= self->request.from_ns || self->looks_back);
     if (self->late_since != 0) {
         shown &=
@@ -725,7 +760,8 @@ enum sluice_status series__scan(struct replica *replica, const struct query *que
     const bool columns = self.request.step_ns == 0;
     if (reading_path_init(&self.path, self.request.member) != NULL ||
         (self.request.flags &
-         ~(uint64_t)(SERIES_DELAYED | (columns ? SERIES_TIMES_ONLY : SERIES_DETECTIONS | SERIES_LATE))) != 0)
+         ~(uint64_t)(SERIES_DELAYED |
+                     (columns ? SERIES_TIMES_ONLY : SERIES_DETECTIONS | SERIES_LATE | SERIES_STATES))) != 0)
         return SLUICE_INVALID;
     self.table = columns ? table_create() : NULL;
     if (columns && self.table == NULL)

@@ -5,11 +5,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/calendar.h"
 #include "gateway/http/handlers/detections.h"
 #include "gateway/http/handlers/series_csv.h"
 #include "gateway/service/data/series.h"
 #include "gateway/service/times.h"
-#include "gateway/text/calendar.h"
 #include "gateway/text/number.h"
 #include "protocol/series/series.h"
 #include "protocol/text/duration.h"
@@ -56,12 +56,26 @@ static void emit_tally(struct emit *out, struct counter_tally tally)
         emit_text(out, ",\"unconfirmed\":true");
 }
 
-static void emit_local_start(struct emit *out, const struct calendar *calendar, const struct sluice_step *step)
+static void emit_local_start(struct emit *out, const struct calendar *calendar, int64_t start_ns)
 {
     char text[CALENDAR_TEXT_BYTES];
-    calendar_format(calendar, step->start_ns, text);
+    calendar_format(calendar, start_ns, text);
     emit_text(out, ",\"local_start\":");
     emit_string(out, text, strlen(text));
+}
+
+/* Returns how many of them belong to the first one's step. */
+static size_t emit_states(struct emit *out, const struct sluice_state_time *states, size_t count)
+{
+    size_t i = 0;
+    emit_times(out, "start", (uint64_t)MAX(states->start_ns, 0));
+    for (; i < count && states[i].start_ns == states->start_ns; i++) {
+        emit_text(out, i > 0 ? "," : ",\"states\":{");
+        emit_string(out, states[i].state, strlen(states[i].state));
+        emit_number(out, ":", (double)states[i].duration_ns / NS_PER_S);
+    }
+    emit_char(out, '}');
+    return i;
 }
 
 static void emit_series(struct emit *out, const struct service_call *call, const struct sluice_object *series)
@@ -69,7 +83,9 @@ static void emit_series(struct emit *out, const struct service_call *call, const
     struct calendar calendar;
     const char *zone = service_text(call, "time_zone");
     const bool local = zone != NULL && calendar_init(&calendar, zone), increase = service_flag(call, "increase");
-    const size_t size = series_step_size(increase);
+    const bool states = service_flag(call, "states");
+    const size_t size = states ? sizeof(struct sluice_state_time) : series_step_size(increase);
+    const size_t count = series->data_size / size;
     emit_text(out, "{\"key\":");
     emit_string(out, series->key, series->key_size);
     if (series->version != 0) {
@@ -77,14 +93,17 @@ static void emit_series(struct emit *out, const struct service_call *call, const
         emit_u64(out, series->version);
     }
     emit_text(out, series->lost ? ",\"incomplete\":true,\"steps\":[" : ",\"steps\":[");
-    for (size_t i = 0; i < series->data_size / size; i++) {
-        const struct sluice_step *step = (const void *)((const char *)series->data + i * size);
+    for (size_t i = 0; i < count; i++) {
+        const void *step = (const char *)series->data + i * size;
         emit_text(out, i > 0 ? ",{" : "{");
-        emit_step(out, step);
+        if (states)
+            i += emit_states(out, step, count - i) - 1;
+        else
+            emit_step(out, step);
         if (increase)
             emit_tally(out, series_step_tally(step));
         if (local)
-            emit_local_start(out, &calendar, step);
+            emit_local_start(out, &calendar, *(const int64_t *)step); /* both structs begin with it */
         emit_char(out, '}');
     }
     emit_text(out, "]}");
@@ -234,7 +253,9 @@ static void run(struct request *request, struct step_length step, sluice_done re
                                       read_time(request, "origin", &series, &series.origin_ns) &&
                                       times_commit(call, "at", times_at(call), &series.at_ns)))
         return;
-    struct step_options options = {.increase = service_flag(call, "increase"), .detections = reply == reply_detections};
+    struct step_options options = {.increase = service_flag(call, "increase"),
+                                   .states = service_flag(call, "states"),
+                                   .detections = reply == reply_detections};
     const char *error = calendar_choose(step, service_text(call, "time_zone"), series.origin_ns, &options);
     if (error == NULL)
         error = step_options_set_resets(&options, service_text(call, "resets"));
@@ -252,7 +273,7 @@ void series__aggregate(struct request *request)
     const bool binary = request->key_size > 0 && parse_accepts(request->headers.accept, BINARY_TYPE) &&
                         !service_flag(&request->call, "gaps");
     struct step_length length;
-    if (step == NULL || !step_length_parse(step, &length))
+    if (step == NULL || !calendar_parse_step(step, &length))
         reply__problem(request, SLUICE_INVALID, "step must be " STEP_EXPECTED);
     else
         run(request, length, binary ? reply_binary : reply_json);

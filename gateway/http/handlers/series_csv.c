@@ -7,10 +7,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/base/calendar.h"
 #include "core/base/text.h"
 #include "gateway/http/common/stream.h"
 #include "gateway/service/times.h"
-#include "gateway/text/calendar.h"
 #include "gateway/text/number.h"
 #include "protocol/series/series.h"
 #include "protocol/text/csv_cell.h"
@@ -33,18 +33,19 @@ struct table {
 
 static void emit_header(struct emit *out, const struct table *self)
 {
-    emit_text(out, "key,start,count,skipped,min,max,sum,mean,first,last");
+    emit_text(out,
+              self->options.states ? "key,start,state,seconds" : "key,start,count,skipped,min,max,sum,mean,first,last");
     emit_text(out, self->options.increase ? ",increase,resets,glitches,unconfirmed" : "");
     emit_text(out, self->has_zone ? ",local_start" : "");
     emit_text(out, self->series.gaps ? ",incomplete\r\n" : "\r\n");
 }
 
 /* Any usual delimiter is quoted: a spreadsheet that expects another one could otherwise find a formula behind it. */
-static size_t format_key(const struct sluice_object *series, char out[KEY_CELL_BYTES_MAX])
+static size_t format_text(const char *data, size_t size, char out[KEY_CELL_BYTES_MAX])
 {
     char key[KEY_BYTES_MAX + 1], *at = out;
-    *(char *)mempcpy(key, series->key, MIN(series->key_size, KEY_BYTES_MAX)) = '\0';
-    const bool quoted = strpbrk(key, "\",;|~^ ") != NULL;
+    *(char *)mempcpy(key, data, MIN(size, KEY_BYTES_MAX)) = '\0';
+    const bool quoted = strpbrk(key, "\",;|~^ \t\r\n") != NULL;
     if (quoted)
         *at++ = '"';
     if (cell_needs_guard(key))
@@ -68,19 +69,44 @@ static void emit_number(struct emit *out, double number)
 }
 
 /* All rows have the same number of decimals, because readers infer a column's format from its first cell. */
-static void emit_start(struct emit *out, const struct table *self, const struct sluice_step *step)
+static void emit_start(struct emit *out, const struct table *self, int64_t start_ns)
 {
     char text[EMIT_TIME_BYTES];
-    emit_time_text((uint64_t)MAX(step->start_ns, 0), text);
+    emit_time_text((uint64_t)MAX(start_ns, 0), text);
     emit_char(out, ',');
     emit_bytes(out, text, self->whole_seconds ? SECONDS_SIZE : strlen(text) - 1);
     emit_char(out, 'Z');
 }
 
+static void emit_local_start(struct emit *out, const struct table *self, int64_t start_ns)
+{
+    char text[CALENDAR_TEXT_BYTES];
+    if (!self->has_zone)
+        return;
+    calendar_format(&self->zone, start_ns, text);
+    emit_char(out, ',');
+    emit_text(out, text);
+}
+
+/* A state that is a number or a Boolean may be taken for one. */
+static void emit_state(struct emit *out, const struct table *self, const struct sluice_state_time *time)
+{
+    char cell[KEY_CELL_BYTES_MAX], mark = 0;
+    const size_t size = strlen(time->state);
+    emit_start(out, self, time->start_ns);
+    emit_char(out, ',');
+    if ((cell_plain_size(time->state, &mark) == size && mark == 0) || cell_boolean(time->state) != NULL)
+        emit_text(out, time->state);
+    else
+        emit_bytes(out, cell, format_text(time->state, size, cell));
+    emit_number(out, (double)time->duration_ns / NS_PER_S);
+    emit_local_start(out, self, time->start_ns);
+}
+
 static void emit_step(struct emit *out, const struct table *self, const struct sluice_step *step)
 {
     const double statistics[] = {step->min, step->max, step->sum, step->mean, step->first, step->last};
-    emit_start(out, self, step);
+    emit_start(out, self, step->start_ns);
     emit_char(out, ',');
     emit_u64(out, step->count);
     emit_char(out, ',');
@@ -96,27 +122,28 @@ static void emit_step(struct emit *out, const struct table *self, const struct s
         emit_u64(out, tally.glitches);
         emit_text(out, tally.unconfirmed != 0 ? ",true" : ",false");
     }
-    if (self->has_zone) {
-        char text[CALENDAR_TEXT_BYTES];
-        calendar_format(&self->zone, step->start_ns, text);
-        emit_char(out, ',');
-        emit_text(out, text);
-    }
+    emit_local_start(out, self, step->start_ns);
 }
 
 static void emit_rows(struct emit *out, const struct table *self, const struct sluice_object *series)
 {
     char key[KEY_CELL_BYTES_MAX];
-    const size_t key_size = format_key(series, key), step_size = series_step_size(self->options.increase);
+    const bool states = self->options.states;
+    const size_t key_size = format_text(series->key, series->key_size, key);
+    const size_t step_size = states ? sizeof(struct sluice_state_time) : series_step_size(self->options.increase);
     const char *end = !self->series.gaps ? "\r\n" : series->lost ? ",true\r\n" : ",false\r\n";
     for (size_t i = 0; i < series->data_size / step_size; i++) {
         emit_bytes(out, key, key_size);
-        emit_step(out, self, (const void *)((const char *)series->data + i * step_size));
+        const void *step = (const char *)series->data + i * step_size;
+        if (states)
+            emit_state(out, self, step);
+        else
+            emit_step(out, self, step);
         emit_text(out, end);
     }
     if (series->data_size == 0 && series->lost) { /* without a row, the loss would look like no readings */
         emit_bytes(out, key, key_size);
-        emit_text(out, ",,0,0,,,,,,");
+        emit_text(out, states ? ",,," : ",,0,0,,,,,,");
         emit_text(out, self->options.increase ? ",,," : "");
         emit_text(out, self->has_zone ? "," : "");
         emit_text(out, end);

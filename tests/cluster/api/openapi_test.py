@@ -314,6 +314,7 @@ def points(port):
         call(port, "POST", path, 204, b"air v=1", ("Idempotency-Key: points",))
         call(port, "POST", path, 422, b"air v=2", ("Idempotency-Key: points",))
     call(port, "GET", "/v1/aggregates?prefix=points/&step=1h", 200, None, ("Accept: text/csv",))
+    call(port, "GET", "/v1/aggregates?prefix=points/&step=06:00,18:00&member=celsius&states=true&time_zone=UTC", 200)
     call(port, "GET", "/ping", 204)
     call(port, "GET", "/ping?verbose=true", 200)
     call(port, "GET", "/health", 200)

@@ -6,6 +6,8 @@
 
 #include "core/base/detections.h"
 #include "core/base/panic.h"
+#include "core/base/state_name.h"
+#include "core/base/text.h"
 #include "protocol/series/table.h"
 
 #define ROWS 3
@@ -76,6 +78,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         compare(text, &path);
         tabulate(text, &path);
         detect(text, &path);
+        char state[SLUICE_STATE_BYTES_MAX + 1];
+        ASSERT(!state_name_find(text, &path, state) || text_utf8_valid(state, strlen(state)));
     }
     free(member);
     return 0;

@@ -13,7 +13,10 @@
 struct page {
     struct sluice_answer answer;
     struct sluice_object objects[2];
-    struct sluice_step steps[2];
+    union {
+        struct sluice_step steps[2];
+        struct sluice_state_time state;
+    };
     sluice_done done;
     void *arg;
     char key[];
@@ -55,6 +58,8 @@ void sluice__series_with(struct sluice_client *client, const struct sluice_serie
                                           .first = number_of(~request->step_ns),
                                           .last = request->limit};
     self->steps[1] = (struct sluice_step){.start_ns = (int64_t)request->origin_ns, .skipped = 1, .mean = NAN};
+    if (options->states)
+        self->state = (struct sluice_state_time){(int64_t)request->origin_ns, request->step_ns, "=\"on\""};
     self->objects[0] = self->objects[1] =
         (struct sluice_object){.key = self->key,
                                .key_size = request->key_size,

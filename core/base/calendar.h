@@ -1,15 +1,17 @@
-/* Local hours, days, weeks, months and years. python/sluice/_calendar.py has the same rules. Any thread. */
-#ifndef GATEWAY_TEXT_CALENDAR_H
-#define GATEWAY_TEXT_CALENDAR_H
-
-#include "protocol/series/steps.h"
+/* Local hours, shifts, days, weeks, months and years. python/sluice/_calendar.py has the same rules. Any thread. */
+#ifndef BASE_CALENDAR_H
+#define BASE_CALENDAR_H
 
 #ifdef __cplusplus
 extern "C" {
 #endif
 
+#include "protocol/series/steps.h"
+
 #define CALENDAR_TEXT_BYTES 48
 
+/* Takes what STEP_EXPECTED describes. */
+bool calendar_parse_step(const char *text, struct step_length *out);
 /* Takes a name of tzdata, or an offset such as +05:30. False: there is no such zone. */
 bool calendar_init(struct calendar *self, const char *zone);
 /* Sets the calendar of `out` if the steps need one. `zone` may be NULL, and `origin_ns` 0. Returns NULL, or a static

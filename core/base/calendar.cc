@@ -1,8 +1,9 @@
-// The C library has one time zone for the whole process, so this file uses those of Abseil, which gRPC loads anyway.
+// The C library has one time zone for the whole process, so this file uses those of Abseil.
 //
 // A step starts whenever the local clocks show the origin plus a multiple of its length. If they skip that time, it
-// starts when they jump. If they show it twice, a step below a day starts both times, and any other only the first.
-#include "gateway/text/calendar.h"
+// starts when they jump. If they show it twice, a step below a day starts both times, and a shift or any other step
+// only the first.
+#include "core/base/calendar.h"
 
 #include <absl/time/civil_time.h>
 #include <absl/time/time.h>
@@ -55,13 +56,15 @@ step_run find_run(const calendar *self, uint64_t time_ns)
             end = std::min(end, border);
     };
     for (int64_t index = near - margin; index <= near + margin; index++) {
-        const absl::TimeZone::TimeInfo found = zone.At(local_start(*self, index));
-        consider(found.kind == found.SKIPPED ? found.trans : found.pre);
-        if (found.kind == found.REPEATED && within_day)
-            consider(found.post);
+        for (uint32_t shift = 0; shift < std::max(self->shifts.count, 1U); shift++) {
+            const absl::TimeZone::TimeInfo found = zone.At(local_start(*self, index) + self->shifts.starts_s[shift]);
+            consider(found.kind == found.SKIPPED ? found.trans : found.pre);
+            if (found.kind == found.REPEATED && within_day)
+                consider(found.post);
+        }
     }
     const int64_t length = end - start;
-    if (length == self->seconds) { // and so are the next steps, until the offset changes
+    if (length == self->seconds && self->shifts.count <= 1) { // and so are the next steps, until the offset changes
         absl::TimeZone::CivilTransition change;
         int64_t last = start + 366 * DAY;
         if (zone.NextTransition(absl::FromUnixSeconds(start), &change))
@@ -72,6 +75,22 @@ step_run find_run(const calendar *self, uint64_t time_ns)
 }
 
 } // namespace
+
+bool calendar_parse_step(const char *text, step_length *out)
+{
+    if (strchr(text, ':') == nullptr)
+        return step_length_parse(text, out);
+    *out = {};
+    out->ns = DAY * SECOND;
+    for (text += strspn(text, ", "); *text != '\0'; text += strspn(text, ", ")) {
+        const std::string time(text, strcspn(text, ", "));
+        text += time.size();
+        if (out->shifts.count == STEP_SHIFTS_MAX ||
+            !time_of_day_parse(time.c_str(), &out->shifts.starts_s[out->shifts.count++]))
+            return false;
+    }
+    return true;
+}
 
 bool calendar_init(calendar *self, const char *zone)
 {
@@ -87,17 +106,21 @@ bool calendar_init(calendar *self, const char *zone)
 const char *calendar_choose(step_length length, const char *zone, uint64_t origin_ns, step_options *out)
 {
     calendar &self = out->calendar;
-    if (zone == nullptr && length.months == 0 && !length.weeks)
+    if (zone == nullptr && length.months == 0 && !length.weeks && length.shifts.count == 0)
         return nullptr;
+    if (length.shifts.count != 0 && origin_ns != 0)
+        return "shifts name their own starts, so they take no origin";
     if (!calendar_init(&self, zone != nullptr ? zone : "UTC"))
-        return "the time zone must be an offset such as +01:00, or a name such as Europe/Berlin from the gateway's "
-               "package tzdata";
+        return "the time zone must be an offset such as +01:00, or a name such as Europe/Berlin from the package "
+               "tzdata "
+               "of the gateway's or the library's host";
     if (OFFSET_UNIT * SECOND % length.ns == 0 && self.offset_s % OFFSET_UNIT == 0)
         return nullptr;
     if (length.months > 1200 || length.ns > 36525 * DAY * SECOND)
         return "a step of a calendar must be at most 100 years";
     if (length.ns % (DAY * SECOND) != 0 && (DAY * SECOND % length.ns != 0 || length.ns % (60 * SECOND) != 0))
         return "with a time zone, a step must be whole days, or whole minutes that divide a day";
+    self.shifts = length.shifts;
     self.months = length.months;
     self.seconds = length.months != 0 ? 0 : static_cast<int64_t>(length.ns / SECOND);
     self.origin_s = length.weeks ? 4 * DAY : 0;
