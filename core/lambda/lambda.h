@@ -106,6 +106,9 @@ struct lambda_query {
     const char *key;
     uint64_t time, tolerance, from, to, limit;
     bool prefix, by_object_time, descending, values;
+    /* A hint for a range by commit timestamp that starts at the cut's time and has no end: many origins will ask for
+     * their versions below this prefix, which covers `key`. May be NULL. */
+    const char *origin_prefix;
 };
 
 /* The object's owner passes to the visitor, where there is one; without one all is borrowed during the call. False

@@ -7,6 +7,7 @@
 #include "core/lambda/lambda.h"
 #include "node/lambda/call_journal.h"
 #include "node/lambda/inner.h"
+#include "node/lambda/origin_index.h"
 #include "node/node__.h"
 #include "protocol/event_time/corrections.h"
 
@@ -202,6 +203,7 @@ struct node__lambdas {
     struct json_t *wheel_users; /* lambda_wheels.c */
     struct large_collector *collector;
     struct call_journal calls;
+    struct origin_index origins;
     struct resource_watch *resource_watches; /* the inner client's, as is the next */
     bool resource_watches_closed;
     struct replacers *replacers;

@@ -370,6 +370,24 @@ static enum sluice_status nearest(struct reading *self, uint64_t time, uint64_t 
 /* --- Queries --------------------------------------------------------------------------------------------------------
  */
 
+/* Reads only the times at which the cut's origin has written. False: the caller reads the whole range, so that every
+ * cursor and every error is that range's own. */
+static bool fetch_narrowed(struct reading *self, const struct lambda_query *query, struct lambda_read read)
+{
+    struct origin_span span;
+    if (self->page.cursor[0] != '\0' || !lambda_origins__span(self->node, self->call, query, &span))
+        return false;
+    if (span.first > span.last)
+        return true;
+    read.from = span.first;
+    read.to = span.last < self->cut.until ? span.last + 1 : 0; /* a history of one instant has restatements too */
+    if (fetch(self, read) == SLUICE_OK && self->page.cursor[0] == '\0')
+        return true;
+    lambda_reads__truncate(&self->page, 0);
+    self->page.cursor[0] = '\0';
+    return false;
+}
+
 static enum sluice_status query_page(struct reading *self, const struct lambda_query *query,
                                      struct lambda_position *position)
 {
@@ -397,7 +415,7 @@ static enum sluice_status query_page(struct reading *self, const struct lambda_q
     read.to = query->to;
     if ((read.to != 0 && read.from > read.to) || (!read.by_object_time && read.from > self->cut.until))
         return SLUICE_OK;
-    enum sluice_status status = fetch(self, read);
+    enum sluice_status status = fetch_narrowed(self, query, read) ? SLUICE_OK : fetch(self, read);
     memcpy(position->cursor, self->page.cursor, strlen(self->page.cursor) + 1);
     return status == SLUICE_UNPROCESSABLE ? SLUICE_INVALID : status;
 }

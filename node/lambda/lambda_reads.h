@@ -51,6 +51,10 @@ void lambda_reads__truncate(struct lambda_page *page, size_t count);
 /* Releases all objects and their array. The cursor stays. */
 void lambda_reads__free(struct lambda_page *page);
 
+/* lambda_origins.c: the times at which a range with `origin_prefix` can have versions. False: they are not known. */
+bool lambda_origins__span(struct node__lambdas *self, const struct lambda_call *call, const struct lambda_query *query,
+                          struct origin_span *out);
+
 /* As in struct lambda_env. */
 enum sluice_status lambda_queries__get(void *arg, const struct lambda_call *call, const char *key, size_t key_size,
                                        uint64_t version, struct lambda_object *out);

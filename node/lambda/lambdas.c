@@ -23,6 +23,7 @@ enum sluice_status lambdas__create(struct node *self, char *error, size_t error_
     lambdas->node = self;
     lambdas->closed = true;
     pthread_mutex_init(&lambdas->host_lock, NULL);
+    origin_index_init(&lambdas->origins);
     self->lambdas = lambdas;
     (void)error;
     (void)error_size;
@@ -242,6 +243,7 @@ void lambdas__destroy(struct node *node)
     replicas__free(self);
     spread__free(self);
     call_journal_deinit(&self->calls);
+    origin_index_deinit(&self->origins);
     codecs__destroy(self->codecs);
     pthread_mutex_destroy(&self->host_lock);
     free(self);

@@ -59,16 +59,19 @@ static bool scanned(void *arg, const struct lambda_object *object)
     return true;
 }
 
-static int scan_range(struct sluice_context *context, const struct run_origin *origin, const char *key, bool is_prefix,
-                      fan_in__take take, void *arg)
+static int scan_range(struct sluice_context *context, const struct run_origin *origin, const char *prefix,
+                      const char *key, fan_in__take take, void *arg)
 {
     struct lambda_call call = context->call;
     /* A restored origin has a new place in the logs, so only its tag identifies it. */
     call.cut_needs_tags = origin->time <= atomic_load(&context->host->restored);
     call.cut_time = origin->time - call.cut_needs_tags;
     call.cut_origin = origin->id;
-    const struct lambda_query query = {
-        .kind = LAMBDA_QUERY_RANGE, .key = key, .prefix = is_prefix, .from = origin->time};
+    const struct lambda_query query = {.kind = LAMBDA_QUERY_RANGE,
+                                       .key = key != NULL ? key : prefix,
+                                       .prefix = key == NULL,
+                                       .from = origin->time,
+                                       .origin_prefix = prefix};
     struct scan scan = {.origin = call.cut_needs_tags ? NULL : origin,
                         .take = take,
                         .arg = arg,
@@ -80,13 +83,13 @@ static int scan_range(struct sluice_context *context, const struct run_origin *o
 int fan_in__scan(struct sluice_context *context, const struct run_origin *origin, const char *prefix, fan_in__take take,
                  void *arg)
 {
-    return scan_range(context, origin, prefix, true, take, arg);
+    return scan_range(context, origin, prefix, NULL, take, arg);
 }
 
-int fan_in__scan_key(struct sluice_context *context, const struct run_origin *origin, const char *key,
-                     fan_in__take take, void *arg)
+int fan_in__scan_key(struct sluice_context *context, const struct run_origin *origin, const char *prefix,
+                     const char *key, fan_in__take take, void *arg)
 {
-    return scan_range(context, origin, key, false, take, arg);
+    return scan_range(context, origin, prefix, key, take, arg);
 }
 
 struct earliest {

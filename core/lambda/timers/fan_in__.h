@@ -25,9 +25,9 @@ typedef bool (*fan_in__take)(void *arg, const struct fan_in__input *input);
 /* Visits the origin's versions below a prefix, up to the run's time. Results are those of the ABI. */
 int fan_in__scan(struct sluice_context *context, const struct run_origin *origin, const char *prefix, fan_in__take take,
                  void *arg);
-/* The same for one key. */
-int fan_in__scan_key(struct sluice_context *context, const struct run_origin *origin, const char *key,
-                     fan_in__take take, void *arg);
+/* The same for one key below the prefix. */
+int fan_in__scan_key(struct sluice_context *context, const struct run_origin *origin, const char *prefix,
+                     const char *key, fan_in__take take, void *arg);
 /* When a timeout of `span` that began at `since` ends. */
 int fan_in__due(struct sluice_context *context, uint64_t since, uint64_t span, uint64_t *out);
 /* Has downtime extended a timeout beyond the commit of an input that came after `due`? Its next run takes that input.

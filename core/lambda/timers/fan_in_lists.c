@@ -168,11 +168,11 @@ static bool note_first(void *arg, const struct fan_in__input *input)
 }
 
 /* `*out` is the origin's first version of the key, or 0. False: the read has failed. */
-static bool first_version(struct sluice_context *context, const struct run_origin *origin, const char *key,
-                          uint64_t *out)
+static bool first_version(struct sluice_context *context, const struct run_origin *origin, const char *prefix,
+                          const char *key, uint64_t *out)
 {
     *out = 0;
-    return fan_in__scan_key(context, origin, key, note_first, out) == 0;
+    return fan_in__scan_key(context, origin, prefix, key, note_first, out) == 0;
 }
 
 /* As fan_in__memory_find, but parses a list that is not known yet. False: that has failed. */
@@ -207,16 +207,16 @@ static bool completes_nothing(struct sluice_context *context, const struct lambd
             known = each;
         }
     }
-    if (!first_version(context, &timer->head.origin, event->key, &version) || version != event->version ||
-        (list != NULL && fan_in__due(context, list->time, timer->timed.span, &due) != 0))
+    if (!first_version(context, &timer->head.origin, results->text, event->key, &version) ||
+        version != event->version || (list != NULL && fan_in__due(context, list->time, timer->timed.span, &due) != 0))
         return false;
     if (event->time_ns > due || list == NULL) {
         if (list == NULL || !fan_in__extends_to(context, list->time, timer->timed.span, due, event->time_ns))
             lambda__count(context->feed->slot, list != NULL ? "late_inputs" : "extra_inputs", 1);
         return true;
     }
-    return known.missing[0] != '\0' && first_version(context, &timer->head.origin, known.missing, &version) &&
-           version == 0;
+    return known.missing[0] != '\0' &&
+           first_version(context, &timer->head.origin, results->text, known.missing, &version) && version == 0;
 }
 
 static void choose_missing(const struct sluice_context *context, const struct fan_in__inputs *inputs)
