@@ -52,6 +52,29 @@ enum sluice_status lambda_env__keep(const struct sluice_object *object, struct l
     return SLUICE_OK;
 }
 
+enum sluice_status lambda_env__dup(const struct lambda_object *object, struct lambda_object *out)
+{
+    const struct kept *kept = object->owner;
+    return lambda_env__keep(&(struct sluice_object){.key = object->key,
+                                                    .key_size = object->key_size,
+                                                    .content_type = object->content_type,
+                                                    .content_type_size = object->content_type_size,
+                                                    .labels = object->labels,
+                                                    .labels_size = strlen(object->labels),
+                                                    .data = object->value,
+                                                    .data_size = object->value != NULL ? object->value_size : 0,
+                                                    .value = kept->value,
+                                                    .size = object->value_size,
+                                                    .version = object->version,
+                                                    .revision = object->revision,
+                                                    .time_ns = object->time,
+                                                    .object_time_ns = object->object_time,
+                                                    .shard = object->shard,
+                                                    .operation = object->operation,
+                                                    .deleted = object->deleted},
+                            out);
+}
+
 void lambda_env__release(void *arg, void *owner)
 {
     struct kept *kept = owner;

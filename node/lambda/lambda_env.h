@@ -8,6 +8,7 @@
 #include "node/lambda/call_journal.h"
 #include "node/lambda/inner.h"
 #include "node/lambda/origin_index.h"
+#include "node/lambda/recent_gets.h"
 #include "node/node__.h"
 #include "protocol/event_time/corrections.h"
 
@@ -204,6 +205,7 @@ struct node__lambdas {
     struct large_collector *collector;
     struct call_journal calls;
     struct origin_index origins;
+    struct recent_gets gets;
     struct resource_watch *resource_watches; /* the inner client's, as is the next */
     bool resource_watches_closed;
     struct replacers *replacers;
@@ -225,6 +227,8 @@ struct lambda_env lambda_env__make(struct node__lambdas *self);
 uint32_t lambda_env__timeout(const struct lambda_call *call);
 /* The answer's object, kept until lambda_env.release. */
 enum sluice_status lambda_env__keep(const struct sluice_object *object, struct lambda_object *out) SLUICE_MUST_CHECK;
+/* The same for an object that lambda_env__keep has made, with its whole value or none. */
+enum sluice_status lambda_env__dup(const struct lambda_object *object, struct lambda_object *out) SLUICE_MUST_CHECK;
 void lambda_env__release(void *arg, void *owner);
 /* lambda_writes.c: fills in send and finish. The second is an inner_round. */
 void lambda_writes__offer(struct lambda_env *env);

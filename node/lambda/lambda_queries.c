@@ -141,11 +141,18 @@ enum sluice_status lambda_queries__get(void *arg, const struct lambda_call *call
 {
     struct reading self;
     reading_init(&self, arg, call, key, key_size);
+    const uint64_t now_ns = clock_monotonic_ns();
+    const bool is_plain = version == 0 && call->at != 0 && !call->without_value && now_ns < call->deadline_ns;
+    if (is_plain &&
+        recent_gets_find(&self.node->gets, (struct slice){key, key_size}, self.cut.time, self.cut.until, now_ns, out))
+        return SLUICE_OK;
     enum sluice_status status = get(&self, version);
     if (status == SLUICE_OK && self.page.count == 0)
         status = SLUICE_NOT_FOUND;
     if (status == SLUICE_OK)
         *out = self.page.objects[--self.page.count];
+    if (status == SLUICE_OK && is_plain && out->time <= self.cut.time) /* a later one is the origin's own */
+        recent_gets_add(&self.node->gets, out, call->at, now_ns);
     lambda_reads__free(&self.page);
     return status;
 }

@@ -1,4 +1,5 @@
-/* Tells the resource cache, from this node's replicas, how long the versions that it uses have stayed the newest. */
+/* Tells the resource cache and the recent gets, from this node's replicas, how long their versions have stayed the
+ * newest. */
 #include "core/lambda/resources/resources.h"
 #include "node/lambda/lambda_env.h"
 
@@ -26,6 +27,7 @@ static void extend(void *arg, const char *key, size_t key_size, uint64_t time, s
 void lambda_resources__follow(const struct node__feed *feed, uint64_t time)
 {
     lambda_resources_follow(feed->lambda, time, extend, feed->lambdas->node);
+    recent_gets_follow(&feed->lambdas->gets, feed->lambdas->node, time);
 }
 
 struct json_t *lambda_resources__devices(const struct node *node)

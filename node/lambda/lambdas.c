@@ -61,6 +61,7 @@ enum sluice_status lambdas__start(struct node *self)
         .trust_verbs_network = self->options.trust_verbs_network,
         .verbs_traffic_class = self->options.verbs_traffic_class,
     };
+    recent_gets_init(&lambdas->gets);
     enum sluice_status status = inner_create(&client, lambda_writes__round, lambdas, &lambdas->inner);
     if (status == SLUICE_OK)
         status = lambda_large__collect(lambdas);
@@ -137,6 +138,7 @@ void lambdas__round(struct node *node)
         lambda_deferred__refill(self, room);
     if (call_journal_has_intake(&self->calls))
         call_journal_drain(&self->calls, host_time(node->host));
+    recent_gets_follow(&self->gets, node, 0);
     spread__round(self);
     next_backfills__round(&self->next_backfills, self->inner);
     replacers_round(self->replacers, self->next_backfills.leads_map ? node__map(node) : NULL);
@@ -219,6 +221,7 @@ void lambdas__stop(struct node *node)
     if (self->host != NULL)
         lambda_host_destroy(self->host);
     self->host = NULL;
+    recent_gets_deinit(&self->gets);
     lambda_wheels__free(self);
     inner_destroy(self->inner);
     self->inner = NULL;
