@@ -45,7 +45,7 @@ static json_t *adopted_manifest(const struct lambda_job *self, const struct map_
                       lambda->placement, "isolation", lambda->isolation, "signature", lambda->signature, "order",
                       map_lambda_order(lambda), "permissions", lambda->permissions);
         if (lambda_options_write(&lambda->options, true, same) &&
-            (self->patch == NULL || lambda_settings__patch(same, self->job.client->map, lambda, self->patch)) &&
+            (self->patch == NULL || lambda_settings__patch(same, lambda, self->patch)) &&
             (self->overrides == NULL || json_object_update(same, self->overrides) == 0))
             return same;
         json_decref(same);

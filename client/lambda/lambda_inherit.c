@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "client/grants__.h"
-#include "protocol/lambda/options/placement.h"
 #include "protocol/map/rename.h"
 
 static bool is_setting(const char *name)
@@ -47,10 +46,9 @@ static json_t *settings_of(const struct map_lambda *lambda, bool for_canary)
 }
 
 /* Several settings follow the version in service if a manifest only lacks them, so a reset states the default. */
-static json_t *stated_defaults(const struct lambda_job *self)
+static json_t *stated_defaults()
 {
-    json_auto_t *defaults = json_pack("{s:s, s:s}", "placement", lambda_default_placement(self->job.client->map, ""),
-                                      "isolation", "process");
+    json_auto_t *defaults = json_pack("{s:s, s:s}", "placement", "auto", "isolation", "process");
     if (defaults == NULL || !lambda_options_write(&(struct lambda_options){0}, true, defaults))
         return NULL;
     json_object_del(defaults, "profile"); /* its default depends on the bundle */
@@ -73,7 +71,7 @@ bool lambda_inherit__begin(struct lambda_job *self, json_t *manifest)
     const struct map_lambda *former = json_is_false(inherit) ? NULL : predecessor(self, manifest);
     json_object_del(manifest, "inherit");
     self->inherited = former != NULL ? settings_of(former, json_object_get(manifest, "canary") != NULL) : json_object();
-    json_auto_t *defaults = stated_defaults(self);
+    json_auto_t *defaults = stated_defaults();
     if (self->inherited == NULL || defaults == NULL)
         return out_of_memory(self);
     const char *name;

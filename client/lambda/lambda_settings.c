@@ -95,7 +95,7 @@ void lambda_settings__respond(struct lambda_job *self)
                                                "warning", self->warning, "drops", self->drops));
 }
 
-bool lambda_settings__patch(json_t *manifest, const struct map *map, const struct map_lambda *lambda, json_t *patch)
+bool lambda_settings__patch(json_t *manifest, const struct map_lambda *lambda, json_t *patch)
 {
     const char *name;
     json_t *value;
@@ -113,7 +113,7 @@ bool lambda_settings__patch(json_t *manifest, const struct map *map, const struc
             good = good && json_object_set(manifest, name, value) == 0;
     }
     if (json_is_null(json_object_get(patch, "placement"))) /* that of a new lambda */
-        good = good && json_object_set_new(manifest, "placement", json_string(lambda_default_placement(map, ""))) == 0;
+        good = good && json_object_set_new(manifest, "placement", json_string("auto")) == 0;
     if (json_is_null(json_object_get(patch, "isolation")))
         good = good && json_object_set_new(manifest, "isolation", json_string("process")) == 0;
     return good;

@@ -9,6 +9,6 @@ bool lambda_settings__unchanged(const struct lambda_job *self);
 /* Ends a dry run. */
 void lambda_settings__respond(struct lambda_job *self);
 /* Applies a patch to the manifest of the version in service. False: out of memory. */
-bool lambda_settings__patch(json_t *manifest, const struct map *map, const struct map_lambda *lambda, json_t *patch);
+bool lambda_settings__patch(json_t *manifest, const struct map_lambda *lambda, json_t *patch);
 
 #endif

@@ -190,7 +190,9 @@ enum sluice_status change__lambda_fill(struct edit *edit, struct map_lambda *lam
         .config = json_is_string(config)   ? strdup(json_string_value(config))
                   : json_is_object(config) ? json_dumps(config, JSON_COMPACT)
                                            : strdup("{}"),
-        .placement = strdup(placement == NULL ? lambda_default_placement(edit->next, name) : placement),
+        .placement = strdup(placement != NULL                    ? placement
+                            : edit->next->level < RUN_LOAD_LEVEL ? "leader"
+                                                                 : lambda_default_placement(edit->next, name)),
         .isolation = strdup(isolation == NULL ? "inprocess" : isolation),
         .enabled = !json_is_false(json_object_get(edit->document, "enabled")),
         .registered_ns = edit->change->time,

@@ -4,15 +4,13 @@
 
 #include <string.h>
 
-#include "protocol/lambda/run_load.h"
 #include "protocol/map/map.h"
 
 /* A new version must not take away what a lambda from before "auto" may rely on: that a key's runs share one node. */
 static inline const char *lambda_default_placement(const struct map *map, const char *name)
 {
     const struct map_lambda *former = map_lambda_find(map, name);
-    return map->level >= RUN_LOAD_LEVEL && (former == NULL || strcmp(former->placement, "auto") == 0) ? "auto"
-                                                                                                      : "leader";
+    return former == NULL || strcmp(former->placement, "auto") == 0 ? "auto" : "leader";
 }
 
 #endif
