@@ -44,18 +44,22 @@ static bool is_allowed(const struct wire_header *header, const void *body)
     }
 }
 
+bool barrier__read_request(const struct fabric_event *event, const struct wire_header **header, const void **body)
+{
+    const struct buf *payload = event->payload;
+    const char *why = NULL;
+    if ((payload != NULL && event->size != sizeof(**header)) ||
+        wire_header_read(event->data, event->size + (payload != NULL ? payload->size : 0), header, &why) != SLUICE_OK)
+        return false;
+    *body = payload != NULL ? (const void *)payload->data : *header + 1;
+    return true;
+}
+
 bool barrier__refuses(struct node *self, const struct fabric_event *event)
 {
-    if (!barrier__holds(self))
-        return false;
-    const struct buf *payload = event->payload;
     const struct wire_header *header = NULL;
-    const char *why = NULL;
-    /* The host refuses a malformed request. */
-    if ((payload != NULL && event->size != sizeof(*header)) ||
-        wire_header_read(event->data, event->size + (payload != NULL ? payload->size : 0), &header, &why) !=
-            SLUICE_OK ||
-        is_allowed(header, payload != NULL ? (const void *)payload->data : header + 1))
+    const void *body = NULL;
+    if (!barrier__holds(self) || !barrier__read_request(event, &header, &body) || is_allowed(header, body))
         return false;
     char text[BARRIER_TEXT_BYTES];
     barrier_explain(node__map(self), text);

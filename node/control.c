@@ -282,6 +282,9 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     json_object_set_new(document, "refills", refills_json(self));
     json_object_set_new(document, "not_ready", json_string(atomic_load(&self->unready)));
     json_object_set_new(document, "version", json_string(SLUICE_RELEASE));
+    if (self->old_client_ns != 0)
+        json_object_set_new(document, "old_client_ms",
+                            json_integer((json_int_t)((clock_monotonic_ns() - self->old_client_ns) / NS_PER_MS)));
     json_object_set_new(document, "commit", json_string(release_commit()));
     json_object_set_new(document, "activities", node_activities_json(self));
     json_object_set_new(document, "late", late_readings_json(&self->metrics.late));

@@ -227,7 +227,7 @@ void links__event(void *arg, const struct fabric_event *event)
                                participant_message(self->participant, member->id, event->data, event->size) ||
                                self->failed || participant_refuses(self->participant, member->id)))
             break;
-        if (member == NULL && barrier__refuses(self, event))
+        if (member == NULL && (barrier__refuses(self, event) || old_clients__refuse(self, event)))
             break;
         if (member != NULL && event->payload != NULL)
             host_peer_payload(self->host, member->id, event->data, event->size, event->payload);

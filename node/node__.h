@@ -118,7 +118,8 @@ struct node {
     void *health; /* health.c */
     struct node_metrics metrics;
     uint64_t started_ns;
-    uint32_t level_seen; /* the level that the map had when it was followed last; 0: never */
+    uint64_t old_client_ns; /* when a request was last refused for its sender's release; 0: never */
+    uint32_t level_seen;    /* the level that the map had when it was followed last; 0: never */
     uint64_t space_at_ns;
     uint64_t ready_at_ns;
     uint64_t round_ns;
@@ -234,10 +235,16 @@ void levels__follow_map(struct node *self, const struct map *map);
 bool barrier__holds(const struct node *self);
 /* Logs why the barrier holds, unless the other nodes may still be starting. */
 void barrier__report(const struct node *self, uint64_t now);
+/* False: the client's message is malformed, which the host reports. */
+bool barrier__read_request(const struct fabric_event *event, const struct wire_header **header, const void **body);
 /* True: the client's message in `event` was answered with an error. */
 bool barrier__refuses(struct node *self, const struct fabric_event *event);
 /* May this node start in the cluster with this status document? False: `why` says what to do. */
 bool barrier__admits(const struct node *self, const json_t *cluster, char *why, size_t why_size);
+
+/* old_clients.c. True: the message in `event` is from a client that is too old for it, and was answered with an error.
+ */
+bool old_clients__refuse(struct node *self, const struct fabric_event *event);
 
 /* data.c: the data directory: who it belongs to, its lock, and the count of starts. */
 enum sluice_status data__open(struct node *self, char *error, size_t error_size) SLUICE_MUST_CHECK;

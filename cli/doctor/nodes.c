@@ -6,6 +6,8 @@
 #define VOLATILE_PERCENT_MAX 90
 #define LEAD_MS_MAX          2000
 
+constexpr long long OLD_CLIENT_MS = 300000; /* a refusal is reported for this long */
+
 /* Runs `check` on each node that is not removed: on all, or on those that responded. Returns their number. */
 static long long each_node(struct findings *out, const json_t *status, bool all,
                            void (*check)(struct findings *, const json_t *node, long long id))
@@ -209,6 +211,16 @@ static bool check_barrier(struct findings *out, const json_t *status)
     return false;
 }
 
+static void check_old_clients(struct findings *out, const json_t *node, long long id)
+{
+    if (json_object_get(node, "old_client_ms") == NULL || member_number(node, "old_client_ms") > OLD_CLIENT_MS)
+        return;
+    findings_add(out, FINDING_WARNING, "versions",
+                 "node %lld refused a gateway or libsluice from before 0.7.0 %lld s ago", id,
+                 member_number(node, "old_client_ms") / 1000);
+    findings_advise(out, "Upgrade it. `sluice-gateway --version` shows a gateway's release.");
+}
+
 /* A node of the first release reports no version, but its level is lower. */
 static void check_versions(struct findings *out, const json_t *status)
 {
@@ -252,6 +264,7 @@ void doctor_check_nodes(struct findings *out, const json_t *status)
     (void)each_node(out, status, false, check_volatile);
     findings_pass(out, "volatile", "volatile pools use less than %d%% of their memory", VOLATILE_PERCENT_MAX);
     check_clocks(out, status);
+    (void)each_node(out, status, false, check_old_clients);
     if (check_barrier(out, status))
         check_versions(out, status);
 }

@@ -216,9 +216,9 @@ static void add_refill(json_t *document, const struct cluster_job *self, uint16_
 
 static json_t *node_json(const struct map_node *node, const struct cluster_job *self)
 {
-    static const char *const kept[] = {"uptime_ms",  "storage",    "peers",     "figures",         "log",
-                                       "generation", "rebuilding", "not_ready", "clock",           "devices",
-                                       "version",    "commit",     "scrub",     "replace_after_ms"};
+    static const char *const kept[] = {
+        "uptime_ms", "storage", "peers",   "figures", "log",   "generation",       "rebuilding",   "not_ready",
+        "clock",     "devices", "version", "commit",  "scrub", "replace_after_ms", "old_client_ms"};
     json_t *addresses = json_array();
     const struct witness *witness = node->id < NODES_MAX ? self->by_node[node->id] : NULL;
     const json_t *told = witness == NULL ? NULL : witness->told->json;

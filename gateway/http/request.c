@@ -457,6 +457,25 @@ static bool check_representation(struct request *request)
     return false;
 }
 
+/* A CLI from before 0.7.0 would back up, restore, export and deploy by rules that have changed. It keeps only what its
+ * bridges need, because a running camera cannot wait for its upgrade. They read histories as JSON pages, and an export
+ * as a stream. */
+static bool check_cli_release(struct request *request)
+{
+    static const char *const of_bridges[] = {"getObject", "listObjects", "pipeline", "putMany", "putObject", "watch"};
+    const char *agent = MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "User-Agent");
+    if (agent == NULL || (strcmp(agent, "sluice/0.1.0") != 0 && strcmp(agent, "sluice/0.6.0") != 0))
+        return true;
+    const char *name = request->call.operation->name, *accept = request->headers.accept;
+    bool allowed = strcmp(name, "getHistory") == 0 &&
+                   (accept == NULL || (strstr(accept, "ndjson") == NULL && strstr(accept, "multipart") == NULL));
+    for (size_t i = 0; i < sizeof(of_bridges) / sizeof(of_bridges[0]); i++)
+        allowed |= strcmp(name, of_bridges[i]) == 0;
+    if (!allowed)
+        reply__problem(request, SLUICE_INVALID, "this sluice command is from before 0.7.0: upgrade it");
+    return allowed;
+}
+
 /* The value of `ticket=` in the query, or NULL. A ticket needs no percent-encoding. */
 static const char *find_ticket(const struct parse_target *target, size_t *size)
 {
@@ -512,7 +531,7 @@ bool request__open(struct request *request)
     }
     if (is_preflight(request))
         return reply_preflight(request);
-    if (!find_operation(request, &tail, &tail_size))
+    if (!find_operation(request, &tail, &tail_size) || !check_cli_release(request))
         return false;
     return admit(request) && read_tail(request, tail, tail_size) &&
            read_query(request, request->storage + request->storage_size + 1 + tail_size + 1) && read_timing(request) &&

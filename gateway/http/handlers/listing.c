@@ -453,12 +453,6 @@ static void release_history(struct request *request)
 static void stream_history(struct request *request, enum format format, const struct sluice_history *history,
                            const struct sample *sample, const struct range_filter *where, uint32_t limit)
 {
-    /* That export, the only stream of its CLI without a limit, would print superseded readings as if they counted. */
-    const char *agent = MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, "User-Agent");
-    if (agent != NULL && strcmp(agent, "sluice/0.1.0") == 0 && limit == 0) {
-        reply__problem(request, SLUICE_INVALID, "this sluice command is too old to export; use 0.7.0 or later");
-        return;
-    }
     struct history_state *self = calloc(1, sizeof(*self));
     if (self == NULL) {
         reply__problem(request, SLUICE_MEMORY, "there is no memory for a stream now; try again");
