@@ -12,11 +12,12 @@
 #include "cli/common/folder.h"
 #include "cli/remote/remote.h"
 #include "core/base/clock.h"
+#include "protocol/applied_label.h"
 #include "protocol/text/hex.h"
 
 #define COMPARE_BYTES  (UINT64_C(8) << 20)
 #define TYPE_BYTES_MAX 255U
-#define HISTORY_DEPTH  1000U
+#define MARK_DIGITS    32U
 
 struct local_value {
     int fd; /* -1: the entry has the value */
@@ -161,15 +162,20 @@ static int compare_value(struct remote *remote, const struct site_entry *entry, 
     return error;
 }
 
-static bool has_metadata(const struct site_entry *entry, const char *name, const char *stored)
+/* The type and the labels of a stored object, in the form of entry->wanted. */
+static json_t *metadata_of(const struct remote_object *object)
 {
-    return json_object_get(entry->fields, name) == NULL ||
-           strcmp(stored != NULL ? stored : "", site_text(entry->wanted, name)) == 0;
+    char *labels = cli_must(strdup(object->labels != NULL ? object->labels : ""));
+    json_t *metadata = cli_must(json_pack("{s:s, s:s%}", "content_type", object->type != NULL ? object->type : "",
+                                          "labels", labels, applied_label_remove(labels, strlen(labels))));
+    free(labels);
+    return metadata;
 }
 
-static void compare_metadata(struct site_entry *entry, const char *name, const char *stored)
+static void compare_metadata(struct site_entry *entry, const json_t *stored, const char *name)
 {
-    if (!has_metadata(entry, name, stored))
+    if (json_object_get(entry->fields, name) != NULL &&
+        !json_equal(json_object_get(stored, name), json_object_get(entry->wanted, name)))
         site_change(entry, "%s: changed", name);
 }
 
@@ -186,19 +192,28 @@ static bool is_as_applied(const struct site *site, const struct site_entry *entr
     return json_equal(version, json_object_get(record_find(site, &site_objects, entry->name), "written"));
 }
 
-/* Of the value, the type and the labels that the file declares. NULL: its file cannot be read. */
-static json_t *digest_of(const struct site_entry *entry, const struct local_value *value)
+/* Of a value with its type and labels: the stored one, or without `object` the one that the file declares. NULL: it
+ * cannot be read. */
+static json_t *digest_of(struct remote *remote, const struct site_entry *entry, const struct local_value *value,
+                         const struct remote_object *object)
 {
+    json_auto_t *described = object != NULL ? metadata_of(object) : json_incref(entry->wanted);
     uint8_t *part = cli_must(malloc(COMPARE_BYTES)), digest[EVP_MAX_MD_SIZE];
-    char *metadata = cli_must(json_dumps(entry->wanted, JSON_COMPACT)), text[2 * EVP_MAX_MD_SIZE + 1];
+    char *metadata = cli_must(json_dumps(described, JSON_COMPACT)), text[2 * EVP_MAX_MD_SIZE + 1];
+    const uint64_t total = object != NULL ? object->size : value->size;
     unsigned digest_size = 0;
     EVP_MD_CTX *context = cli_must(EVP_MD_CTX_new());
     bool good = EVP_DigestInit_ex(context, EVP_sha256(), NULL) == 1 &&
                 EVP_DigestUpdate(context, metadata, strlen(metadata)) == 1;
-    for (uint64_t at = 0; good && at < value->size; at += COMPARE_BYTES) {
-        const size_t size = MIN(COMPARE_BYTES, value->size - at);
-        good = (value->fd < 0 || pread(value->fd, part, size, (off_t)at) == (ssize_t)size) &&
-               EVP_DigestUpdate(context, value->fd < 0 ? entry->content.data + at : part, size) == 1;
+    for (uint64_t at = 0; good && at < total; at += COMPARE_BYTES) {
+        const size_t size = MIN(COMPARE_BYTES, total - at);
+        if (object != NULL)
+            good = remote_read(remote, entry->name, object, at, size, part) == 0;
+        else if (value->fd >= 0)
+            good = pread(value->fd, part, size, (off_t)at) == (ssize_t)size;
+        else
+            memcpy(part, entry->content.data + at, size);
+        good = good && EVP_DigestUpdate(context, part, size) == 1;
     }
     good = good && EVP_DigestFinal_ex(context, digest, &digest_size) == 1;
     if (good)
@@ -209,53 +224,37 @@ static json_t *digest_of(const struct site_entry *entry, const struct local_valu
     return good ? cli_must(json_string(text)) : NULL;
 }
 
-/* Is the entry's value among the versions before `current`? */
-static bool is_in_history(const struct site *site, const struct site_entry *entry, const struct local_value *value,
-                          const struct remote_object *current)
+/* Has a run of any site file written this version? To tell, this downloads it. */
+static bool is_marked(struct remote *remote, const struct site_entry *entry, const struct remote_object *object)
 {
-    struct cli_common quiet = site->common;
-    quiet.divert = cli_ignore;
-    struct remote remote = {.common = &quiet};
-    bool same = false;
-    int error = 0;
-    for (uint64_t back = 1; !same && error == 0 && back < current->version && back <= HISTORY_DEPTH; back++) {
-        struct remote_object earlier = {0};
-        error = remote_stat(&remote, entry->name, 0, current->version - back, &earlier);
-        if (error == 0 && has_metadata(entry, "content_type", earlier.type) &&
-            has_metadata(entry, "labels", earlier.labels))
-            error = compare_value(&remote, entry, value, &earlier, &same);
-        remote_object_free(&earlier);
-    }
-    return same && error == 0;
+    struct sluice_label mark;
+    if (object->labels == NULL || !sluice_labels_find(object->labels, strlen(object->labels), APPLIED_LABEL, &mark))
+        return false;
+    json_auto_t *digest = object->encoding == NULL ? digest_of(remote, entry, NULL, object) : NULL;
+    return digest != NULL && mark.value_size == MARK_DIGITS &&
+           memcmp(mark.value, json_string_value(digest), MARK_DIGITS) == 0;
 }
 
-static bool has_digest(const struct site *site, const struct site_entry *entry)
+/* Another's value gives way only to an entry that is known to have changed since the last run. */
+static void plan_overwrite(const struct site *site, struct remote *remote, struct site_entry *entry,
+                           const struct remote_object *object)
 {
-    return json_object_get(record_find(site, &site_objects, entry->name), "digest") != NULL;
-}
-
-/* Has someone else changed the object since the file wrote what it still declares? A limited token and a restored store
- * have no record of that. The history then tells, but not apart from a file that has returned to an earlier value. */
-static bool is_edit(const struct site *site, const struct site_entry *entry, const struct local_value *value,
-                    const struct remote_object *object)
-{
-    if (has_digest(site, entry))
-        return json_equal(json_object_get(record_find(site, &site_objects, entry->name), "digest"), entry->digest);
-    return !site->yes && !is_as_applied(site, entry, object) && is_in_history(site, entry, value, object);
-}
-
-static void warn_of_edit(const struct site *site, const struct site_entry *entry, const struct remote_object *object)
-{
+    const json_t *before = json_object_get(record_find(site, &site_objects, entry->name), "digest");
     char time[CLOCK_TEXT_BYTES];
-    const bool known = record_find(site, &site_objects, entry->name) != NULL;
     clock_format_rfc3339(object->time_ns, time);
-    if (entry->current == NULL && known)
+    if (is_as_applied(site, entry, object) || (before == NULL && is_marked(remote, entry, object))) {
+        entry->replaced = (typeof(entry->replaced)){object->version, object->epoch};
+    } else if (before != NULL && !json_equal(before, entry->digest)) {
+        entry->replaced = (typeof(entry->replaced)){object->version, object->epoch};
         (void)site_error(NULL, NULL,
-                         "warning: it was deleted or has expired since it was applied; this creates it again");
-    else if (entry->current != NULL && site->record != NULL && !is_as_applied(site, entry, object))
-        (void)site_error(NULL, NULL, "warning: %s; this overwrites its version %llu of %s",
-                         known ? "it was edited since it was applied" : "no site file is known to have written it",
+                         "warning: it was edited since it was applied; this overwrites its version %llu of %s",
                          (unsigned long long)object->version, time);
+    } else {
+        json_array_clear(entry->changes);
+        (void)site_error(NULL, NULL, "warning: %s; to get the file's value, delete the object and apply again",
+                         before != NULL ? "it was edited since it was applied, and stays so"
+                                        : "no site file is known to have written it, so it stays as it is");
+    }
 }
 
 int site_inspect_leftover_object(struct site *site, struct site_entry *entry)
@@ -281,25 +280,23 @@ static int plan_object(struct site *site, struct site_entry *entry)
     int error = open_value(site, entry, &value) == CLI_OK ? remote_stat(&remote, entry->name, 0, 0, &object) : EIO;
     if (error == 0) {
         entry->current = json_true();
-        compare_metadata(entry, "content_type", object.type);
-        compare_metadata(entry, "labels", object.labels);
+        json_auto_t *stored = metadata_of(&object);
+        compare_metadata(entry, stored, "content_type");
+        compare_metadata(entry, stored, "labels");
         error = compare_value(&remote, entry, &value, &object, &same);
     }
     cli_size_text(value.size, size);
     if (!same)
         site_change(entry, "value: %s", size);
     const bool known = error == 0 || error == ENOENT || error == ESTALE;
-    entry->digest = known && site->record != NULL ? digest_of(entry, &value) : NULL;
-    if (!site_changes(entry)) {
+    entry->digest = known ? digest_of(NULL, entry, &value, NULL) : NULL;
+    if (!site_changes(entry))
         entry->written = version_text(&object);
-    } else if (error == 0 && is_edit(site, entry, &value, &object)) {
-        json_array_clear(entry->changes);
+    else if (known && entry->current != NULL)
+        plan_overwrite(site, &remote, entry, &object);
+    else if (known && record_find(site, &site_objects, entry->name) != NULL)
         (void)site_error(NULL, NULL,
-                         "warning: it was edited since it was applied, and stays so; to get the file's value back, %s",
-                         has_digest(site, entry) ? "delete the object and apply again" : "add --yes");
-    } else if (known) {
-        warn_of_edit(site, entry, &object);
-    }
+                         "warning: it was deleted or has expired since it was applied; this creates it again");
     remote_object_free(&object);
     close_value(&value);
     return exit_code(&remote, error == ENOENT || error == ESTALE ? 0 : error);
@@ -320,24 +317,41 @@ int site_upload_object(struct site *site, struct site_entry *entry)
     return code;
 }
 
+/* The declared labels and the mark. If those fill the limits, only the record knows the version. */
+static struct sluice_labels marked_labels(const struct site_entry *entry)
+{
+    const char *declared = site_text(entry->wanted, "labels");
+    struct sluice_labels plain = {0};
+    (void)sluice_labels_read(declared, strlen(declared), &plain);
+    struct sluice_labels marked = plain;
+    const struct sluice_label mark = {APPLIED_LABEL, strlen(APPLIED_LABEL), json_string_value(entry->digest),
+                                      MARK_DIGITS};
+    return entry->digest != NULL && sluice_labels_add(&marked, &mark) == NULL ? marked : plain;
+}
+
 static int apply_object(struct site *site, struct site_entry *entry)
 {
     struct remote remote = {.common = &site->common};
-    const char *labels = site_text(entry->wanted, "labels");
+    struct sluice_labels labels = marked_labels(entry);
     const struct remote_object metadata = {.type = (char *)site_text(entry->wanted, "content_type"),
-                                           .labels = labels[0] != '\0' ? (char *)labels : NULL};
-    const struct remote_write write = {.key = entry->name, .facts = &metadata};
+                                           .labels = labels.size > 0 ? labels.text : NULL};
+    const struct remote_object replaced = {.version = entry->replaced.version, .epoch = entry->replaced.epoch};
+    const struct remote_write write = {
+        .key = entry->name, .facts = &metadata, .if_match = replaced.version != 0 ? &replaced : NULL};
     struct remote_object written = {0};
     struct local_value value = {.fd = -1};
     const bool is_uploaded = entry->trial != NULL && entry->trial->upload.id[0] != '\0';
-    int code = CLI_OK;
-    if (is_uploaded) {
-        const int error = remote_upload_commit(&remote, &write, &entry->trial->upload, &written);
-        code = error == ENOENT ? site_error(NULL, NULL, "its upload has expired") : exit_code(&remote, error);
-    } else if ((code = open_value(site, entry, &value)) == CLI_OK)
-        code = exit_code(&remote, value.fd >= 0
-                                      ? remote_put_file(&remote, &write, NULL, value.fd, value.size, &written)
-                                      : remote_put(&remote, &write, cli_text(&entry->content), value.size, &written));
+    int code = is_uploaded ? CLI_OK : open_value(site, entry, &value);
+    const int error = code != CLI_OK  ? 0
+                      : is_uploaded   ? remote_upload_commit(&remote, &write, &entry->trial->upload, &written)
+                      : value.fd >= 0 ? remote_put_file(&remote, &write, NULL, value.fd, value.size, &written)
+                                      : remote_put(&remote, &write, cli_text(&entry->content), value.size, &written);
+    if (error == ECANCELED)
+        code = site_error(NULL, NULL, "it has changed during this run, and stays so; apply again");
+    else if (error == ENOENT && is_uploaded)
+        code = site_error(NULL, NULL, "its upload has expired");
+    else if (error != 0)
+        code = exit_code(&remote, error);
     if (code == CLI_OK)
         entry->written = version_text(&written);
     trials_end(site, entry, code == CLI_UNAVAILABLE);

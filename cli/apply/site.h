@@ -11,19 +11,22 @@ struct site;
 struct site_entry {
     const struct site_section *section;
     char *name;
-    size_t line;              /* 0: it is a leftover */
-    json_t *fields;           /* from the file */
-    json_t *current;          /* in the store; NULL: it is new */
-    json_t *status;           /* of a lambda, or of the one that it replaces; NULL: it is new */
-    json_t *wanted;           /* in the same form, with the defaults */
-    json_t *changes;          /* a list of texts for people */
-    json_t *preview;          /* its value in POST /v1/preview; NULL: it has none */
-    json_t *deletes;          /* a text that says what its shorter retention deletes; NULL: it has none */
-    json_t *loss;             /* a text that says how much existing data its change deletes; NULL: none */
-    bool lacks_wheels;        /* --diff has not stored them, so no node can load this lambda */
-    struct bytes content;     /* a lambda's file, or an object's value */
-    json_t *written;          /* the file's version of an object, or backfill of a lambda; NULL: none is known */
-    json_t *digest;           /* of an object as the file declares it; or NULL */
+    size_t line;          /* 0: it is a leftover */
+    json_t *fields;       /* from the file */
+    json_t *current;      /* in the store; NULL: it is new */
+    json_t *status;       /* of a lambda, or of the one that it replaces; NULL: it is new */
+    json_t *wanted;       /* in the same form, with the defaults */
+    json_t *changes;      /* a list of texts for people */
+    json_t *preview;      /* its value in POST /v1/preview; NULL: it has none */
+    json_t *deletes;      /* a text that says what its shorter retention deletes; NULL: it has none */
+    json_t *loss;         /* a text that says how much existing data its change deletes; NULL: none */
+    bool lacks_wheels;    /* --diff has not stored them, so no node can load this lambda */
+    struct bytes content; /* a lambda's file, or an object's value */
+    json_t *written;      /* the file's version of an object, or backfill of a lambda; NULL: none is known */
+    json_t *digest;       /* of an object as the file declares it; or NULL */
+    struct {
+        uint64_t version, epoch;
+    } replaced;               /* of an object: the version that the plan may overwrite; 0: it is new */
     struct site_trial *trial; /* of a changed object that a running lambda declares; see trials.h */
     json_int_t uploaded;      /* the version that this run has given a lambda, or 1 for a graph; 0: none */
     const char *renamed_from; /* of a lambda: the one in the store that it replaces, or NULL */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/large/derive__.h"
+#include "protocol/applied_label.h"
 
 #define RACE_PAUSE_NS (16 * NS_PER_MS) /* at most */
 
@@ -91,8 +92,10 @@ enum sluice_status derive__take_source(struct derive *self, const struct sluice_
     self->source.value = NULL;
     self->source.data = NULL;
     self->source.content_type = memcpy(self->source_type, source->content_type, source->content_type_size);
-    if (source->labels != NULL)
+    if (source->labels != NULL) {
         self->source.labels = memcpy(self->source_labels, source->labels, source->labels_size);
+        self->source.labels_size = applied_label_remove(self->source_labels, source->labels_size);
+    }
     if (source->large != NULL)
         self->source.large = memcpy(&self->source_large, source->large, sizeof(self->source_large));
     if (size > self->bytes_max) {

@@ -368,10 +368,12 @@ def test_large_models_and_folders_are_tried_and_leave_no_trace(cluster: Cluster,
 @pytest.mark.parametrize("isolation", ISOLATIONS)
 def test_c_and_cpp_warm_what_they_declare(cluster: Cluster, name: str, flags: list[str], isolation: str, tmp_path: pathlib.Path) -> None:
     probe = Probe(cluster, isolation, compile_probe(name, flags=flags))
+    (tmp_path / "model").write_bytes(b"one".ljust(8, b"\0"))
+    (tmp_path / "site.yaml").write_text(f"objects: {{{probe.name}/model: model}}\n")
     probe.put_model("one", 8)
+    cluster.cli("apply", tmp_path / "site.yaml")  # adopts the equal value
     settles(lambda: probe.counts("loads"), (1,))
     (tmp_path / "model").write_bytes(b"raise truncated\0")
-    (tmp_path / "site.yaml").write_text(f"objects: {{{probe.name}/model: model}}\n")
     assert "truncated" in cluster.cli("apply", tmp_path / "site.yaml", status=1).stderr
     assert probe.get()["text"] == "one"
     probe.remove()

@@ -361,10 +361,11 @@ def test_an_edit_stays_although_a_team_has_no_record(hub, apply):
     apply(site % 1, **team)
     for edit in "7", "8":
         hub.cli("put", "team/limit", input=edit, env=team["env"])
-        assert "stays so; to get the file's value back, add --yes" in apply(site % 1, **team).stderr and value() == edit
-    assert apply(site % 2, **team).stderr == "" and value() == "2"
-    apply(site % 1, "--yes", **team)
-    assert value() == "1"
+        for file in 1, 2:
+            assert "so it stays as it is" in apply(site % file, "--yes", **team).stderr and value() == edit
+    hub.cli("rm", "team/limit", env=team["env"])
+    for file in 2, 3, 2:
+        assert apply(site % file, **team).stderr == "" and value() == str(file)
 
 
 def test_a_team_renames_only_its_own_lambdas_and_cannot_prune(hub, apply):

@@ -179,6 +179,7 @@ def test_a_text_stays_as_typed_wherever_it_comes_from(store, apply, tmp_path):
           typed/given: {{file: ${{a}}, labels: {{a: ${{a}}, b: ${{no}}, c: ${{none}}}}}}
         """, "--vars", tmp_path / "vars.yaml", "--var", "a=1.10", "--var", "no=no", "--var", "none=null")
     labels = {each["key"]: each["labels"] for each in store.http().call("GET", "/v1/objects?prefix=typed/").json["objects"]}
+    assert all(len(each.pop("sluice/applied")) == 32 for each in labels.values())
     assert labels == {"typed/file": typed, "typed/listed": typed, "typed/entry": typed, "typed/given": {"a": "1.10", "b": "no", "c": "null"}}
     assert store.http().get("typed/given").body == b"model" and done.stderr == ""
 

@@ -2,9 +2,11 @@
 
 import concurrent.futures
 import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
-from harness import BUILD, Cluster
+from harness import BUILD, Cluster, Empty
 
 RELAY = BUILD.resolve() / "lambdas/relay.so"
 
@@ -115,6 +117,7 @@ def test_an_edit_stays_until_its_entry_changes(store, apply):
     assert "it was deleted" in apply(site % 3).stderr
     store.http().put("foreign", b"7")
     assert "no site file is known to have written it" in apply("objects: {foreign: {value: 1}}", path="other.yaml").stderr
+    assert store.http().get("foreign").body == b"7"
 
 
 def test_an_edit_stays_if_the_record_has_no_digest(store, apply):
@@ -124,8 +127,60 @@ def test_an_edit_stays_if_the_record_has_no_digest(store, apply):
     del record["entries"]["object threshold"]["digest"]
     assert store.http().put("_sluice/applied", json.dumps(record).encode()).status < 300
     store.http().put("threshold", b"7")
-    assert "update object" in apply(site % 2, "--diff").stdout
+    assert "update object" not in apply(site % 2, "--diff").stdout
     assert apply(site % 1).stdout == "0 changed, 1 unchanged\n" and store.http().get("threshold").body == b"7"
+
+
+@pytest.mark.parametrize("history", [(), ("--no-history",)], ids=["history", "present"])
+def test_after_a_restore_only_what_a_file_wrote_is_overwritten(tmp_path, history):
+    keys = "untouched", "put", "patched", "relabelled", "rolled-back"
+
+    def apply(cluster, value):
+        (tmp_path / "site.yaml").write_text(json.dumps({"objects": {key: {"value": value, "labels": {"a": "b", "z": "y"}} for key in keys}}))
+        return cluster.cli("apply", tmp_path / "site.yaml", "--yes").stderr
+
+    with Cluster(nodes=1) as source, Empty(nodes=1) as restored:
+        http = source.http()
+        assert apply(source, "one") == apply(source, "two") == ""
+        http.put("put", b"mine")
+        source.cli("patch", "patched", "--append", input="!")
+        source.cli("patch", "relabelled", "--append", "--label", "a=c", input="")
+        assert http.call("PUT", "/v1/objects/rolled-back?copy=rolled-back&copy_version=1").status == 200
+        assert http.get("rolled-back").headers["Sluice-Labels"] == "a=b, z=y"
+        source.cli("backup", *history, tmp_path / "backup")
+        restored.cli("restore", tmp_path / "backup")
+        assert apply(restored, "one").count("so it stays as it is") == 3
+        assert [restored.http().get(key).body for key in keys] == [b"one", b"mine", b"two!", b"two", b"one"]
+        restored.cli("rm", "_sluice/applied")
+        assert apply(restored, "three").count("so it stays as it is") == 4
+        assert [restored.http().get(key).body for key in keys] == [b"three", b"mine", b"two!", b"two", b"one"]
+
+
+def test_an_edit_during_a_run_stays(store, apply):
+    site = "objects: {raced: {value: %d}}"
+    apply(site % 1)
+
+    class EditsFirst(BaseHTTPRequestHandler):
+        def forward(self):
+            if (self.command, self.path) == ("PUT", "/v1/objects/raced"):
+                store.http().put("raced", b"7")
+            answer = store.http().call(self.command, self.path, self.rfile.read(int(self.headers["Content-Length"] or 0)) or None,
+                                       **{name: value for name, value in self.headers.items() if name != "Host"})
+            self.send_response_only(answer.status)
+            for name, value in answer.headers.items():
+                if name != "Transfer-Encoding":
+                    self.send_header(name, value)
+            self.send_header("Connection", "close")
+            self.end_headers()
+            self.wfile.write(answer.body)
+
+        do_GET = do_HEAD = do_POST = do_PUT = forward
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), EditsFirst) as proxy:
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        assert "it has changed during this run" in apply(site % 2, "--url", f"http://127.0.0.1:{proxy.server_port}", status=1).stderr
+        proxy.shutdown()
+    assert store.http().get("raced").body == b"7"
 
 
 @pytest.mark.parametrize("kind", ["lambda", "graph"])
