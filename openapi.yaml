@@ -14,7 +14,7 @@ info:
     **Times** are a date and time with a zone (`2026-11-23T02:40:00.5Z`, `2026-11-23 03:40+0100`), or Unix time: with a
     unit (`1795401600s`; also `ms`, `us`, `ns`), as decimal seconds, or as whole nanoseconds. A commit time that looks
     like seconds, milliseconds or microseconds without a unit is refused. Such an event time is read in the pool's
-    `event_time_unit`; without one, it must be a Unix time from 2001 to 2106, whose size tells its unit. Responses give
+    `event_time_unit`; without one, it must be within a day of the present in one of those units. Responses give
     RFC 3339 and nanoseconds, as `time` and `time_ns`. Numbers that can exceed 2^53 are strings.
 
     **Two clocks.** Each version has a commit timestamp (*platform time*) and an event time (*object time*). A client
@@ -2908,6 +2908,7 @@ paths:
                         absence: {description: "`dead`: absent for so long that its replicas move away. `returned`: back, and waiting for its share of them.", enum: [dead, returned]}
                         low_space: {description: Present if new replicas avoid the node., type: boolean}
                         replace_after_ms: {description: "The absence after which a node counts as dead, as this node knows it; null: never.", type: [integer, "null"]}
+                        old_client_ms: {description: The time since the node last refused a gateway or libsluice from before 0.7.0., type: integer}
                         role: {description: A compute node holds no replicas., enum: [storage, compute]}
                         labels: {type: object, additionalProperties: {type: string}, examples: [{gpu: a100, site: barn}]}
                         levels: {description: The lowest and highest `level` that the node last registered., type: array, items: {type: integer}, minItems: 2, maxItems: 2}

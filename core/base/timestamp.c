@@ -109,7 +109,7 @@ static const char *parse_number(struct cursor text, struct timestamp *out)
         overflow = __builtin_mul_overflow(ns, 10u, &ns) || __builtin_add_overflow(ns, *whole.at - '0', &ns);
     if (overflow || __builtin_mul_overflow(ns, unit_ns, &ns) || __builtin_add_overflow(ns, fraction, &ns))
         return form == TIMESTAMP_DECIMAL ? decimal_out_of_range : out_of_range;
-    *out = (struct timestamp){ns, form};
+    *out = (struct timestamp){.ns = ns, .form = form};
     return NULL;
 }
 
@@ -194,7 +194,7 @@ static const char *parse_calendar(struct cursor text, bool basic, struct timesta
         return too_precise;
     if (__builtin_mul_overflow(seconds, NS_PER_S, &ns) || __builtin_add_overflow(ns, fraction, &ns))
         return out_of_range;
-    *out = (struct timestamp){ns, TIMESTAMP_CALENDAR};
+    *out = (struct timestamp){.ns = ns, .form = TIMESTAMP_CALENDAR};
     return NULL;
 }
 
@@ -218,14 +218,14 @@ const char *timestamp_from_json(const json_t *value, struct timestamp *out)
     if (!json_is_number(value) || json_number_value(value) < 0)
         return not_a_time;
     if (json_is_integer(value)) {
-        *out = (struct timestamp){(uint64_t)json_integer_value(value), TIMESTAMP_BARE};
+        *out = (struct timestamp){.ns = (uint64_t)json_integer_value(value), .form = TIMESTAMP_BARE};
         return NULL;
     }
     double seconds = json_real_value(value);
     if (seconds >= (double)(UINT64_MAX / NS_PER_S))
         return decimal_out_of_range;
     uint64_t whole = (uint64_t)seconds, microseconds = (uint64_t)llround((seconds - (double)whole) * 1e6);
-    *out = (struct timestamp){whole * NS_PER_S + microseconds * NS_PER_US, TIMESTAMP_DECIMAL};
+    *out = (struct timestamp){.ns = whole * NS_PER_S + microseconds * NS_PER_US, .form = TIMESTAMP_DECIMAL};
     return NULL;
 }
 
@@ -288,27 +288,32 @@ bool timestamp_needs_unit(struct timestamp time)
     return time.form == TIMESTAMP_DECIMAL || (time.form == TIMESTAMP_BARE && time.ns > 0 && time.ns < TIMESTAMP_SMALL);
 }
 
-/* The unit that puts the number between 2001 and 2106, or 0. */
-static uint64_t unix_unit_ns(uint64_t number)
+/* The unit that puts the number within a day of the present, or 0. The nanoseconds of a relative clock run through
+ * those numbers in under three minutes of its first four months, and are refused during all the rest. */
+static uint64_t unit_of_the_present(uint64_t number, uint64_t now_ns)
 {
-    for (uint64_t per_second = 1; per_second < NS_PER_S; per_second *= 1000)
-        if (number / per_second >= 1000000000 && number / per_second <= UINT32_MAX)
-            return NS_PER_S / per_second;
+    constexpr uint64_t near_ns = 86400 * NS_PER_S;
+    for (uint64_t unit_ns = NS_PER_S; unit_ns > 1; unit_ns /= 1000)
+        if (number + near_ns / unit_ns >= now_ns / unit_ns && number <= (now_ns + near_ns) / unit_ns)
+            return unit_ns;
     return 0;
 }
 
-bool timestamp_event(struct timestamp time, uint64_t unit_ns, uint64_t *out_ns, char message[TIMESTAMP_ERROR_BYTES])
+bool timestamp_event(struct timestamp time, uint64_t unit_ns, uint64_t now_ns, uint64_t *out_ns,
+                     char message[TIMESTAMP_ERROR_BYTES])
 {
     unsigned long long number = time.ns;
     *out_ns = time.ns;
     message[0] = '\0';
     if (unit_ns == 0 && has_doubtful_unit(time)) {
-        unit_ns = unix_unit_ns(time.ns);
+        unit_ns = time.may_be_old && time.ns <= now_ns / NS_PER_S ? NS_PER_S : unit_of_the_present(time.ns, now_ns);
         if (unit_ns == 0) {
+            const char *suffix = NULL;
+            (void)likely_unit(time.ns, &suffix);
             snprintf(message, TIMESTAMP_ERROR_BYTES,
-                     "%llu has no unit, and is no Unix time from 2001 to 2106; add s, ms, us or ns, or set the pool's "
+                     "%llu has no unit, and is not within a day of now in any; write \"%llu%s\", or set the pool's "
                      "event_time_unit (to ns for a relative clock)",
-                     number);
+                     number, number, suffix);
             return false;
         }
     }

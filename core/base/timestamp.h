@@ -22,6 +22,7 @@ enum timestamp_form {
 struct timestamp {
     uint64_t ns;
     enum timestamp_form form;
+    bool may_be_old; /* it is imported, so a bare number can also be any past Unix second */
 };
 
 /* Returns NULL, or a static message that says what is wrong. A message here and below follows "NAME: ". */
@@ -38,7 +39,8 @@ bool timestamp_parse_commit(const char *text, size_t size, uint64_t *out_ns, cha
 /* Whether timestamp_event's result depends on the pool's unit. */
 bool timestamp_needs_unit(struct timestamp time);
 /* Converts an event time to nanoseconds. `unit_ns` is the pool's unit, or 0 if it has none: a bare number above 10^9
- * must then be a Unix time from 2001 to 2106 in some unit. Returns false with an error in `message`. */
-bool timestamp_event(struct timestamp time, uint64_t unit_ns, uint64_t *out_ns, char message[TIMESTAMP_ERROR_BYTES]);
+ * must then be within a day of `now_ns` in some unit. Returns false with an error in `message`. */
+bool timestamp_event(struct timestamp time, uint64_t unit_ns, uint64_t now_ns, uint64_t *out_ns,
+                     char message[TIMESTAMP_ERROR_BYTES]);
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "api/sluice_time.h"
+#include "core/base/clock.h"
 #include "protocol/event_time/late.h"
 
 #define WARNING_BYTES 512
@@ -47,7 +48,7 @@ static bool unit_of(struct service_call *call, const char *key, size_t size, uin
 {
     const enum auth_role role = call->operation->role;
     const char *why = NULL;
-    *out_ns = 0;
+    *out_ns = 1; /* with which no whole number is refused */
     if (auth_key(call->subject, role, key, size, &why) != SLUICE_OK &&
         auth_prefix(call->subject, role, key, size, &why) != SLUICE_OK)
         return true;
@@ -60,7 +61,8 @@ static bool convert_event(struct service_call *call, const char *name, struct ti
                           uint64_t *out)
 {
     char error[TIMESTAMP_ERROR_BYTES];
-    return timestamp_event(time, unit_ns, out, error) || refuse(call, name, error);
+    return timestamp_event(time, unit_ns, timestamp_needs_unit(time) ? clock_realtime_ns() : 0, out, error) ||
+           refuse(call, name, error);
 }
 
 bool times_convert(struct service_call *call, const char *name, struct timestamp time, bool is_event_time,

@@ -1,5 +1,5 @@
 /* The times of a request. A transport reads one as a struct timestamp, and these functions convert it to nanoseconds:
- * they refuse a commit time in the wrong unit, and read an event time in its pool's unit or in that of its size.
+ * they refuse a commit time in the wrong unit, and read an event time in its pool's unit or as the present.
  * `name` is for messages. A function that returns false has refused the call. */
 #ifndef GATEWAY_SERVICE_TIMES_H
 #define GATEWAY_SERVICE_TIMES_H

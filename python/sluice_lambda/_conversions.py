@@ -151,8 +151,11 @@ def _whole(given: Any) -> int | None:
         return None
 
 
-def _unit(context: Any, number: int, key: str, is_prefix: bool) -> int:
-    """The unit of a small event time, in nanoseconds. A relative clock gives the same numbers, and those must pass unchanged."""
+def _unit(context: Any, number: int, key: str, is_prefix: bool, writes: bool) -> int:
+    """The unit of a small event time, in nanoseconds. A relative clock gives the same numbers, and those must pass unchanged.
+
+    A read can tell them apart by what the key has. A write can be the key's first, so of the times far from the event
+    it takes only seconds, which a relative clock resembles for 3.3 s."""
     committed, happened, relative = context._event_times()
     if 0 < happened < WRONG_UNIT.stop:
         return 1
@@ -162,13 +165,15 @@ def _unit(context: Any, number: int, key: str, is_prefix: bool) -> int:
         return unit
     if relative or (not declared and (number < WRONG_UNIT.start or context._has_relative_clock(key, is_prefix))):
         return 1
-    if unit == 1 and not declared and number > WRONG_UNIT.start:
-        raise ValueError(f'{number} has no unit, and is no Unix time from 2001 to 2106; add one, as in "{number}ns", or set the event_time_unit '
-                         f"of the pool of {key}")
+    if (unit == 1 or (writes and unit != SECOND)) and not declared and number > WRONG_UNIT.start:
+        if unit != 1:
+            _refuse_if_outdated(context, f"took the event time {number} as nanoseconds", f'write "{number}ns"')
+        raise ValueError(f'{number} has no unit, and is not within a day of the event in any; add s, ms, us or ns, as in "{number}ns", or set the '
+                         f"event_time_unit of the pool of {key}")
     return unit
 
 
-def time_ns(context: Any, given: Any, clock: Any, key: str = "", *, relative: bool = True, is_prefix: bool = False) -> int:
+def time_ns(context: Any, given: Any, clock: Any, key: str = "", *, relative: bool = True, is_prefix: bool = False, writes: bool = False) -> int:
     """Any time that the client takes, as nanoseconds. If `relative`, a timedelta counts back from the run's cut."""
     number = _whole(given)
     if number is None:
@@ -182,7 +187,7 @@ def time_ns(context: Any, given: Any, clock: Any, key: str = "", *, relative: bo
         raise ValueError(f"commit timestamps are nanoseconds since 1970; {number} looks like seconds, milliseconds or microseconds")
     if clock == "commit" or not 0 < number < WRONG_UNIT.stop:
         return number
-    time = number * _unit(context, number, key, is_prefix)
+    time = number * _unit(context, number, key, is_prefix, writes)
     if time != number:
         _refuse_if_outdated(context, f"took the event time {number} as nanoseconds", f'write "{number}ns"')
     if time >= 2**63:
@@ -191,7 +196,7 @@ def time_ns(context: Any, given: Any, clock: Any, key: str = "", *, relative: bo
 
 
 def write_time(context: Any, given: Any, key: str) -> int:
-    time = time_ns(context, given, "event", key, relative=False)
+    time = time_ns(context, given, "event", key, relative=False, writes=True)
     if not 0 < time < 2**63:
         raise ValueError(f"event_time must be above 0 and below 2**63 nanoseconds since 1970, not {given!r}")
     return time

@@ -123,7 +123,8 @@ static bool store_point(struct points *self, struct slice text)
                                    .data_size = point->value.out.size,
                                    .has_object_time = point->time_ns != 0};
     self->text = text;
-    const bool good = bulk_stream_add(self->stream, &put, (struct timestamp){point->time_ns, self->time_form});
+    const bool good =
+        bulk_stream_add(self->stream, &put, (struct timestamp){.ns = point->time_ns, .form = self->time_form});
     self->text.size = 0;
     return good;
 }
@@ -324,7 +325,7 @@ static bool read_database(struct points *self, struct service_call *call)
            service_refuse(call, SLUICE_INVALID, "%s%s must be valid as a key: %s", parameter, nested ? "/rp" : "", why);
 }
 
-/* Without a precision, a timestamp is a bare number, whose unit is the pool's or follows from its size. */
+/* Without a precision, a timestamp is a bare number, whose unit is the pool's, or that of the present. */
 static bool read_precision(struct points *self, struct service_call *call)
 {
     const char *name = setting(call, "precision");

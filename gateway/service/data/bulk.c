@@ -40,7 +40,8 @@ struct bulk_stream {
     size_t full;    /* chunks that take no more records */
     bool last_open; /* the last chunk is not one of them */
     bool sending, starting, has_sent;
-    bool unrepeatable; /* a record has neither an event time nor an idempotency key */
+    bool unrepeatable;       /* a record has neither an event time nor an idempotency key */
+    bool has_relative_clock; /* a record's event time was a bare number of at most a second */
     uint64_t added, stored, skipped, charged, last_time, at_ns;
     uint64_t left_out, displaced, replaced, conflicts;
     uint64_t line; /* of the next record; 0: errors name records */
@@ -273,7 +274,7 @@ static void close_chunk(struct bulk_stream *self)
 
 /* --- From the transport --- */
 
-static bool allow(const struct bulk_stream *self, struct sluice_operation *put, struct timestamp time)
+static bool allow(struct bulk_stream *self, struct sluice_operation *put, struct timestamp time)
 {
     struct service_call *call = self->call;
     const char *why = NULL;
@@ -282,6 +283,11 @@ static bool allow(const struct bulk_stream *self, struct sluice_operation *put, 
     if (self->options.backfill && auth_key(call->subject, AUTH_ADMIN, put->key, put->key_size, &why) != SLUICE_OK)
         return service_refuse(call, SLUICE_FORBIDDEN,
                               "backfill changes final results, and needs the admin role for the key");
+    /* Line protocol has its `precision` for old points, and its bare numbers are nanoseconds by definition. */
+    if (put->has_object_time && timestamp_needs_unit(time) && time.form == TIMESTAMP_BARE) {
+        self->has_relative_clock |= time.ns <= NS_PER_S;
+        time.may_be_old = !self->has_relative_clock && strcmp(call->operation->name, "putMany") == 0;
+    }
     return !put->has_object_time ||
            times_convert(call, "object_time", time, true, put->key, put->key_size, &put->object_time_ns);
 }

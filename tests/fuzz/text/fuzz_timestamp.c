@@ -20,7 +20,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ASSERT(timestamp_check_commit(time, message) || time.ns < TIMESTAMP_SMALL);
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
         uint64_t ns = 0;
-        bool good = timestamp_event(time, units[i], &ns, message);
+        bool good = timestamp_event(time, units[i], 1795401000 * NS_PER_S, &ns, message);
         ASSERT(strlen(message) + 1 < sizeof(message) && (good || message[0] != '\0'));
         if (units[i] == 0 && time.form == TIMESTAMP_BARE && !timestamp_check_commit(time, message))
             ASSERT(!good || (ns >= TIMESTAMP_SMALL && ns % time.ns == 0));

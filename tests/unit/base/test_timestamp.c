@@ -75,6 +75,10 @@ Test(timestamp, the_unit_of_a_pool_applies_to_small_numbers_without_one)
                  {"1795401600123", 0, 1795401600123 * NS_PER_MS, NULL},
                  {"1795401600123456", 0, 1795401600123456 * NS_PER_US, NULL},
                  {"1000000000", 0, 1000000000, NULL},
+                 {"1795314600", 0, 1795314600 * NS_PER_S, NULL},
+                 {"1795314599", 0, 0, "write \"1795314599s\""},
+                 {"1795487400000", 0, 1795487400 * NS_PER_S, NULL},
+                 {"1795487400001", 0, 0, "write \"1795487400001ms\""},
                  {"4294967296", 0, 0, "has no unit"},
                  {"9999999999999999", 0, 0, "for a relative clock)"},
                  {"5000", 0, 5000, NULL},
@@ -89,9 +93,22 @@ Test(timestamp, the_unit_of_a_pool_applies_to_small_numbers_without_one)
                  {"1795401600123", NS_PER_S, 0, "after the year 2262"}};
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         uint64_t ns = 0;
-        bool good = timestamp_event(parsed(cases[i].text), cases[i].unit_ns, &ns, message);
+        bool good = timestamp_event(parsed(cases[i].text), cases[i].unit_ns, 1795401000 * NS_PER_S, &ns, message);
         cr_assert(good == (cases[i].ns != 0) && (!good || ns == cases[i].ns), "case %zu", i);
         cr_assert(cases[i].message == NULL ? message[0] == '\0' : strstr(message, cases[i].message) != NULL, "%s",
                   message);
     }
+}
+
+Test(timestamp, an_uptime_in_nanoseconds_is_no_unix_time)
+{
+    const uint64_t now_ns = 1795401000 * NS_PER_S;
+    uint64_t ns = 0, taken = 0;
+    for (uint64_t uptime = NS_PER_S + 1; uptime < 3600 * NS_PER_S; uptime += 40 * NS_PER_MS)
+        taken += timestamp_event((struct timestamp){.ns = uptime}, 0, now_ns, &ns, message);
+    cr_assert_leq(taken, 5); /* of 90,000 frames */
+    taken = 0;
+    for (uint64_t uptime = 3600 * NS_PER_S; uptime < TIMESTAMP_SMALL; uptime += 60 * NS_PER_S)
+        taken += timestamp_event((struct timestamp){.ns = uptime}, 0, now_ns, &ns, message);
+    cr_assert_leq(taken, 3); /* of 166,000 readings */
 }

@@ -2,8 +2,10 @@
 
 import datetime
 import json
+import time
 import urllib.parse
 
+import grpc
 import pytest
 import sluice
 from harness import BUILD, Cluster, Empty, Http, Process, free_ports
@@ -98,8 +100,9 @@ def test_small_numbers_and_early_dates_still_mean_the_beginning(cluster):
 
 @pytest.mark.filterwarnings("error::sluice.InputWarning")
 @pytest.mark.parametrize("per_second", [1, 1000, 10**6])
-def test_the_size_of_a_unix_event_time_tells_its_unit_on_every_interface(cluster, stubs, per_second):
-    http, key, number, exact = cluster.http(), f"sized{per_second}/a", SECONDS * per_second, SECONDS * 10**9
+def test_a_present_unix_event_time_needs_no_unit_on_any_interface(cluster, stubs, per_second):
+    now = int(time.time()) - 3600
+    http, key, number, exact = cluster.http(), f"sized{per_second}/a", now * per_second, now * 10**9
     written = http.put(key, b"x", Sluice_Object_Time=str(number))
     assert written.json["object_time_ns"] == str(exact) and "Sluice-Warning" not in written.headers
     assert [http.get(key, f"?clock=object&at={at}").status for at in (number - 1, number)] == [404, 200]
@@ -110,6 +113,26 @@ def test_the_size_of_a_unix_event_time_tells_its_unit_on_every_interface(cluster
         for read in lambda: store.query(key, event_time=number), lambda: store.tensor(key, clock="event").at([number]):
             with pytest.raises(ValueError, match=f'"{number}(s|ms|us)"'):
                 read()
+
+
+@pytest.mark.parametrize("uptime_s", [1.5, 4, 20 * 60, 3600, 14 * 86400, 45 * 86400])
+def test_an_uptime_is_not_taken_for_a_unix_time(cluster, stubs, uptime_s):
+    http, number = cluster.http(), int(uptime_s * 10**9)
+    for answer in http.put("booted/a", b"x", Sluice_Object_Time=str(number)), http.get("booted/a", f"?clock=object&at={number}"), \
+            http.call("POST", "/write?db=booted", f"a v=1 {number}"):
+        assert answer.status == 400 and b"event_time_unit" in answer.body
+    with pytest.raises(grpc.RpcError, match="event_time_unit"):
+        stubs.Client(f"127.0.0.1:{cluster.grpc_port}").put("booted/a", b"x", object_time_ns=number)
+    assert http.call("GET", "/v1/objects?prefix=booted/").json["objects"] == []
+
+
+def test_an_import_reads_old_seconds_unless_it_began_as_a_relative_clock(cluster):
+    with sluice.Client(f"127.0.0.1:{cluster.http_port}") as store:
+        store.put_many([("imported/a", 1, 1_300_000_000), ("imported/a", 2, 1_700_000_000)])
+        assert [each.object_time_ns for each in store.history("imported/a")] == [13 * 10**17, 17 * 10**17]
+        for times in [5 * 10**8, 15 * 10**8], [1_300_000_000_000]:
+            with pytest.raises(sluice.Invalid, match="event_time_unit"):
+                store.put_many(("imported/b", 1, each) for each in times)
 
 
 def test_a_relative_clock_needs_its_unit(cluster):

@@ -116,7 +116,7 @@ def test_values_and_times_follow_the_clients_conventions(both, store, key):
               "pixels": b"\7" * 4, "pixels, 'image/x-raw'": b"\7" * 4, "pixels.ravel(), 'image/jpeg'": b"\7" * 4, "pixels, 'image/png'": b"\x89PNG",
               "pixels, 'application/x-npy'": b"\x93NUMPY", "pixels, 'application/json'": b"[[7,7],[7,7]]", "pixels[0, 0], 'application/octet-stream'": b"\7"}
     times = {"e.event_time": T0 + 1, "e": T0 + 1, "1700000000.5": T0 + 5 * 10**8, "'2023-11-14T22:13:20Z'": T0, f"{now}": now * 10**9,
-             "1_600_000_001": 1_600_000_001 * 10**9, "'1600000001'": 1_600_000_001 * 10**9, "1_600_000_001_000": 1_600_000_001 * 10**9, "25": 25, "1_040_000_000": 1_040_000_000}
+             "1_600_000_001": 1_600_000_001 * 10**9, "'1600000001'": 1_600_000_001 * 10**9, "1_700_000_001_000": T0 + 10**9, "25": 25, "1_040_000_000": 1_040_000_000}
     arguments = [*values, *(f"b'', event_time={each}, labels={{'n': 1}}" for each in times)]
     answers = both.ask(*(f"c.put(P + '/out/{i}', {each})" for i, each in enumerate(arguments)), event_time=T0 + 1)
     assert answers == [None] * len(arguments)
@@ -131,8 +131,9 @@ def test_values_and_times_follow_the_clients_conventions(both, store, key):
 
 def test_a_number_whose_unit_is_unknown_is_refused(both):
     both.deploy()
-    assert both.ask("c.put(P + '/out/a', '', event_time=60 * 10**9)", "c.nearest(P + '/a', e, 2)", "c.nearest(P + '/a', e, '2')",
-                    "c.nearest(P + '/a', e, '2s')") == ["ValueError"] * 3 + [None]
+    uptimes_s = 60, 20 * 60, 14 * 86400  # the last two resemble Unix times in other units
+    assert both.ask(*(f"c.put(P + '/out/a', '', event_time={each} * 10**9)" for each in uptimes_s), "c.nearest(P + '/a', e, 2)", "c.nearest(P + '/a', e, '2')",
+                    "c.nearest(P + '/a', e, '2s')") == ["ValueError"] * 5 + [None]
 
 
 def test_a_relative_clock_stays_in_nanoseconds(both, store, key):

@@ -71,7 +71,7 @@ def test_bare_milliseconds_are_refused_with_the_remedy(cluster, client, pool, cl
 def test_milliseconds_work_with_their_unit_or_the_pools(cluster, client, pool):
     client.put(pool, 1, event_time=T0)
     assert len(rows(table(cluster, pool, **{"from": "1700002800000ms", "to": "1700002800001ms"}))) == 1
-    for unit, status in ("ms", 200), ("s", 400), ("", 200):
+    for unit, status in ("ms", 200), ("s", 400), ("", 400):
         cluster.cli("pool", "put", pool + unit, "--event-time-unit", unit)
         client.put(f"{pool}{unit}/a", 1, event_time=T0)
         answer = table(cluster, f"{pool}{unit}/a", **{"from": "1700002800000", "to": "1700002800001"})
