@@ -26,7 +26,7 @@ function setProperty(element, name, value, before) {
 function patch(element, description) {
   const before = described.get(element)?.props ?? {};
   described.set(element, description);
-  render(element, description.children);
+  if (!description.tag.includes('-')) render(element, description.children); // a custom element draws its own
   for (const name in { ...before, ...description.props }) setProperty(element, name, description.props[name], before[name]);
   return element;
 }

@@ -6,6 +6,12 @@ const digits = (value) => (Math.abs(value) < 10 ? TENTHS : WHOLE).format(value);
 export const count = (value) => Number(value).toLocaleString('en-US');
 export const plural = (value, noun) => `${count(value)} ${noun}${Number(value) === 1 ? '' : 's'}`;
 export const rate = (perSecond) => (perSecond === null ? '–' : `${digits(perSecond)}/s`);
+// A measured number, to some significant digits.
+export function figure(value, significant = 4) {
+  const plain = value === 0 || (Math.abs(value) >= 1e-4 && Math.abs(value) < 1e12);
+  return plain ? value.toLocaleString('en-US', { maximumSignificantDigits: significant }) : Number(value.toPrecision(significant)).toExponential();
+}
+
 export const percent = (share) => `${Number((share * 100).toPrecision(3))}%`;
 
 export function size(bytes) {

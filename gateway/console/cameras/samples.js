@@ -3,6 +3,7 @@ import { numbersOf } from '../objects/decode.js';
 import { detectionsOf } from '../objects/detections.js';
 import { history } from '../objects/reads.js';
 import { valueOf } from '../objects/values.js';
+import { isBlockType } from '../signals/decode.js';
 import { SECOND } from '../time/time.js';
 import { isVideo } from '../video/player.js';
 import { scan } from './scan.js';
@@ -18,7 +19,7 @@ export const samples = new Map();
 
 export const hasCameraName = (key) => /(^|[/_-])(web)?cam(era)?s?(?![a-z])/i.test(key);
 export const isPicture = (version) => isVideo(version) || /^(image\/|application\/x-npy)/i.test(version.content_type);
-export const isReading = (value) => numbersOf(value).size > 0 && !/"(box|detections|error)"/.test(value.text);
+export const isReading = (value) => Boolean(value.signal) || (numbersOf(value).size > 0 && !/"(box|detections|error)"/.test(value.text));
 
 export function isCamera(version) {
   const named = version.version > 1 && hasCameraName(version.key);
@@ -39,7 +40,9 @@ async function sampleAmong(versions, signal) {
 }
 
 async function areReadings(versions, signal) {
-  for (const each of versions) if (!each || each.size > READING_BYTES_MAX || !isReading(await valueOf(each, signal))) return false;
+  for (const each of versions) {
+    if (!each || !(isBlockType(each.content_type) || (each.size <= READING_BYTES_MAX && isReading(await valueOf(each, signal))))) return false;
+  }
   return true;
 }
 

@@ -1,10 +1,11 @@
 // What changed between two versions.
 import { element, h } from '../base/dom.js';
-import { count, percent, plural, sentence, size, visible } from '../base/format.js';
+import { count, figure, percent, plural, sentence, size, visible } from '../base/format.js';
 import { indent } from '../base/json.js';
 import { note } from '../base/parts.js';
 // biome-ignore lint/correctness/noUnresolvedImports: embed.mk provides lib/.
 import { diffArrays } from '../lib/diff.js';
+import { levelsOf } from '../signals/measure.js';
 import { TEXT_BYTES_MAX } from './values.js';
 
 const LINES_MAX = 1000; // between the common beginning and the common end; the time of a diff grows with their square
@@ -70,6 +71,7 @@ export function compare(before, after) {
   if (both(({ kind }) => kind === 'image')) return comparePictures(before.image, after.image);
   if (!both(({ kind }) => kind !== 'none')) return note(sentence(before.why ?? after.why));
   if (!both(({ kind }) => kind !== 'image')) return note('One version is an image, and the other is not.');
+  if (both(({ signal, json }) => signal && !json)) return h('p.change', {}, 'RMS ', [before, after].map(({ signal }) => figure(levelsOf(signal.channels).rms)).join(' → '));
   if (!both(({ whole }) => whole)) return note(`Values over ${size(TEXT_BYTES_MAX)} are not compared.`);
   if (!both(({ text }) => text !== undefined)) return compareBytes(before.bytes, after.bytes);
   if (!both(({ kind }) => kind === 'number')) return compareLines(before, after);

@@ -5,6 +5,7 @@ import { count, sentence, visible } from '../base/format.js';
 import { loop } from '../base/loop.js';
 import { loading, toast } from '../base/parts.js';
 import { route } from '../base/route.js';
+import { readBlocks } from '../signals/blocks.js';
 import { createBar } from '../time/bar.js';
 import { formatTime } from '../time/time.js';
 import { Timeline } from '../time/timeline.js';
@@ -14,7 +15,7 @@ import { openUpload } from './changes.js';
 import { detail } from './detail.js';
 import { film, loadFilm } from './film.js';
 import { loadFrame } from './frame.js';
-import { Plot } from './plot.js';
+import { plot } from './plot.js';
 import { clusterTime, history } from './reads.js';
 import { neighbor, survey } from './survey.js';
 import { currentView } from './view.js';
@@ -32,6 +33,7 @@ class Page {
   timeline = new Timeline();
   frame = null;
   film = null;
+  blocks = null;
   failure = null;
   searched = 0;
   pause = BUSY_MS;
@@ -39,7 +41,6 @@ class Page {
   constructor(root, life) {
     this.root = root;
     this.view = currentView(this.timeline);
-    this.plot = new Plot(this.timeline, life);
     this.bar = createBar(this.timeline, {
       neighbor: (direction) => neighbor(this.view.key ? [this.view.key] : this.frame?.tiles.map(({ key }) => key) ?? [], this.timeline, direction),
       present: () => clusterTime(this.view.key ?? this.view.prefix),
@@ -132,6 +133,10 @@ class Page {
       this.film = await loadFilm(lane, this.film, signal);
       this.draw();
     }
+    if (lane && frame.detail.value?.signal && this.blocks?.samples !== lane.samples) {
+      this.blocks = { ...await readBlocks(lane, frame.cut.clock, this.blocks, signal), key: lane.key, samples: lane.samples };
+      this.draw();
+    }
     return Math.max(SURVEY_MS, 4 * (performance.now() - started));
   }
 
@@ -139,7 +144,8 @@ class Page {
     const { timeline } = this;
     const { at } = frame.cut;
     const key = frame.detail?.key;
-    const history = key && (this.film?.key === key ? film(this.film, at, timeline) : this.plot.show(timeline.lanes.find((lane) => lane.key === key), at));
+    const lane = timeline.lanes.find((each) => each.key === key);
+    const history = key && (this.film?.key === key ? film(this.film, at, timeline) : plot(lane, this.blocks?.key === key ? this.blocks : null, at, timeline));
     return [
       frame.open && frame.view.at !== null && h('p#open.notice.plain', {}, 'Not final: versions with an earlier event time can still arrive.'),
       key && detail(frame, history),

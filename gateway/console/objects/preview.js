@@ -1,8 +1,9 @@
-// Shows a value. Whatever its content type says, it becomes text, an image or video, never markup.
+// Shows a value. Whatever its content type says, it becomes text, an image, a chart or video, never markup.
 import { h } from '../base/dom.js';
 import { plural, sentence, size, visible } from '../base/format.js';
 import { indent } from '../base/json.js';
 import { icon, note } from '../base/parts.js';
+import { block } from '../signals/block.js';
 import { boxes } from './detections.js';
 import { TEXT_BYTES_MAX } from './values.js';
 
@@ -36,6 +37,7 @@ function plain(value, small) {
 // `small` is for a tile, which shows the beginning.
 export function preview(value, small) {
   const { picture, detections, why } = value.scene ?? {};
+  if (value.signal) return [block(value.signal, small), !small && value.text && h('details', {}, h('summary', {}, 'As JSON'), plain(value, small))];
   if (!picture) return [why && note(sentence(why)), plain(value, small)];
   return [
     h('div.picture', {}, picture.image, boxes(detections, picture, small)),

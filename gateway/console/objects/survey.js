@@ -1,20 +1,24 @@
 // Reads the histories of the keys on the page, for the slider's lanes, the plots and the film.
 import { fromBase64, orError, path, readLines, request } from '../base/api.js';
 import { mapLimited } from '../base/loop.js';
+import { isBlockType } from '../signals/decode.js';
 import { SECOND, max, min, timeOf } from '../time/time.js';
-import { FIELDS_MAX, chooseField, decodeText, numbersOf } from './decode.js';
+import { FIELDS_MAX, chooseField, decodeText, numbersOf, statesOf } from './decode.js';
 import { detectionsOf } from './detections.js';
 import { readExtremes } from './extremes.js';
 import { history } from './reads.js';
 
 const EXACT_MAX = 1000; // versions in the visible span; a longer history is sampled
 const SAMPLES = 500n;
-const PLOTTED_BYTES_MAX = 8192;
+export const PLOTTED_BYTES_MAX = 8192;
 const IMPORTED_AFTER = 86_400n * SECOND; // from a version's event time to its commit
 const STREAM_BYTES_MAX = 16 * 1024 * 1024;
 
+export const isPlotted = ({ size, content_type: type, content_encoding: encoding }) =>
+  size <= PLOTTED_BYTES_MAX && !/^(image|video)\//i.test(type) && !isBlockType(type) && !encoding;
+
 // Null if the stream is too long, which values that are much larger than the latest one can cause.
-async function stream(key, query, clock, signal) {
+export async function readSamples(key, query, clock, signal) {
   const response = await request('GET', path`v1/history/${key}`, { query: { ...query, clock }, headers: { Accept: 'application/x-ndjson' }, signal });
   const samples = [];
   let bytes = 0;
@@ -23,18 +27,19 @@ async function stream(key, query, clock, signal) {
     const { data, ...version } = JSON.parse(line);
     const value = data && decodeText(fromBase64(data), true);
     const numbers = value && !(Array.isArray(value.json) && detectionsOf(value.json)) ? numbersOf(value) : null;
-    samples.push({ version, time: timeOf(version, clock), deleted: version.deleted === true, numbers });
+    samples.push({ version, time: timeOf(version, clock), deleted: version.deleted === true, numbers, states: numbers && statesOf(value) });
   }
   return samples;
 }
 
-async function sample(ends, span, clock, withValues, signal) {
+// {dense, samples, fields, grid} of a span: all of its versions, or if it is `dense`, those at the instants of the grid.
+export async function sample(ends, span, clock, withValues, signal) {
   const { key, first, last } = ends;
   const from = max(span.from, timeOf(first, clock));
   const to = min(span.to, timeOf(last, clock));
   const step = (to - from) / SAMPLES + 1n;
   const values = withValues ? { data: true, truncate: true } : {};
-  const read = (query) => stream(key, { ...query, ...values }, clock, signal);
+  const read = (query) => readSamples(key, { ...query, ...values }, clock, signal);
   // A start is refused if a removed version may have come after it, so the plot then begins a little later.
   const readSpan = async (query, skipped = 0n) => read({ ...query, from: from + skipped, to }).catch((error) => {
     const further = skipped * 4n + step;
@@ -51,7 +56,7 @@ async function sample(ends, span, clock, withValues, signal) {
   const samples = parts.flat().filter(({ version }) => version.labels?.['sluice/superseded'] === undefined)
     .filter((each, index, all) => each.version.version !== all[index - 1]?.version.version);
   const fields = [...new Set(samples.flatMap(({ numbers }) => [...numbers?.keys() ?? []]))].slice(0, FIELDS_MAX);
-  return { dense, samples, fields, grid: { from, to, step } };
+  return { dense, samples, fields, grid: { from, to, step, fromStart: from === timeOf(first, clock) } };
 }
 
 // Sets the timeline's extent and lanes for a frame.
@@ -84,7 +89,7 @@ export async function survey(frame, timeline, signal) {
     const covered = `${max(span.from, timeOf(first, clock))} ${min(span.to, timeOf(last, clock))}`;
     const stamp = `${clock} ${first.time_ns} ${each.newest?.time_ns} ${covered}`;
     const known = timeline.lanes.find((lane) => lane.key === key && lane.stamp === stamp);
-    const withValues = last.size <= PLOTTED_BYTES_MAX && !/^(image|video)\//i.test(last.content_type) && !last.content_encoding;
+    const withValues = isPlotted(last) && ![frame.detail, ...frame.tiles].some((shown) => shown?.key === key && shown.value?.signal);
     const { samples = [], fields = [], dense = false, grid } = known ?? await sample(each, span, clock, withValues, signal).catch(orError);
     const field = chooseField(fields, key === frame.view.key ? frame.view.field : null);
     const countsLate = clock === 'object' && key === frame.view.key && grid?.from <= grid?.to; // only aggregates do

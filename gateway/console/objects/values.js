@@ -1,6 +1,7 @@
 // Fetches the values of versions for display, and keeps the recent ones: a version never changes.
 import { orError, path, readBytes, request } from '../base/api.js';
 import { size } from '../base/format.js';
+import { mayBeBlock, signalOf } from '../signals/decode.js';
 import { decodeNetpbm, decodeNumpy, decodeText, imageType, isClip } from './decode.js';
 
 export const TEXT_BYTES_MAX = 256 * 1024;
@@ -43,14 +44,18 @@ async function load(version, signal) {
   const image = /^image\//i.test(version.content_type) && version.size <= IMAGE_BYTES_MAX;
   let { bytes, whole } = await fetchBytes(version, image ? IMAGE_BYTES_MAX : TEXT_BYTES_MAX, signal);
   const type = bytes && imageType(bytes);
-  if (type && !whole && !image && version.size <= IMAGE_BYTES_MAX) ({ bytes, whole } = await fetchBytes(version, IMAGE_BYTES_MAX, signal));
+  const block = bytes && mayBeBlock(bytes, version.content_type);
+  if ((type || block) && !whole && !image && version.size <= IMAGE_BYTES_MAX) ({ bytes, whole } = await fetchBytes(version, IMAGE_BYTES_MAX, signal));
   if (bytes === null) return { kind: 'none', why: `The value could not be decoded as ${version.content_encoding}.`, doubtful: true };
   if (type && type !== 'numpy' && !whole) return { kind: 'none', why: `Images over ${size(IMAGE_BYTES_MAX)} have no preview.` };
-  const blob = type && await imageSource(bytes, type);
+  const samples = block && signalOf({ bytes, whole, json: decodeText(bytes, whole).json }, version.content_type);
+  const blob = type && !samples && await imageSource(bytes, type);
   if (blob) return { kind: 'image', url: URL.createObjectURL(blob), cost: blob.size };
   whole &&= bytes.length <= TEXT_BYTES_MAX;
   bytes = bytes.slice(0, TEXT_BYTES_MAX);
   const value = { ...decodeText(bytes, whole), bytes, whole, clip: isClip(bytes), cost: 4 * bytes.length };
+  value.signal = samples || (value.json && signalOf(value, version.content_type));
+  for (const channel of value.signal?.channels ?? []) value.cost += channel.byteLength;
   // An SVG file can hold scripts. In an img element they do not run, and a data URL does not have the page's origin.
   if (!/^image\/svg\+xml/i.test(version.content_type) || value.kind !== 'text' || !whole) return value;
   return { kind: 'image', url: `data:image/svg+xml,${encodeURIComponent(value.text)}`, cost: value.cost };
@@ -63,7 +68,7 @@ function forget(identity) {
   if (value.url) URL.revokeObjectURL(value.url);
 }
 
-// {kind: 'image', url}, {kind: 'none', why}, or what decodeText() returns with `bytes` and `whole`.
+// {kind: 'image', url}, {kind: 'none', why}, or what decodeText() returns with `bytes`, `whole` and `signal`.
 export async function valueOf(version, signal) {
   const identity = identityOf(version);
   if (!cache.has(identity)) {

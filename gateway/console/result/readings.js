@@ -25,7 +25,7 @@ function summary(read) {
 function tile({ read, value, cause }) {
   return h('article.reading', { 'data-key': read.key, 'data-version': read.version },
     h('header', {}, h('span', {}, versionLink(read)), marks(read)),
-    preview(value, true),
+    preview(value, !value.signal),
     h('footer', {}, formatTime(timeOf(read, 'object')), cause.written_by === 'lambda' && h('a', { href: toResult(read.key, read.version) }, 'Evidence')));
 }
 

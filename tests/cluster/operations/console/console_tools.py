@@ -64,6 +64,12 @@ def end_pauses(page):
     page.run("document.dispatchEvent(new Event('visibilitychange'))")
 
 
+def drag(page, selector, start, end):
+    page.run("args[0].scrollIntoView({block: 'center'})", page.find(selector))
+    for kind, position in ("Pressed", start), ("Moved", end), ("Released", end):
+        page.mouse(kind, selector, position)
+
+
 def shown(page):
     return page.run(SHOWN + "return shown()")
 

@@ -5,12 +5,14 @@ import datetime
 import io
 import json
 import random
+import struct
 import zoneinfo
 
 import numpy
 import pytest
 from browser import ZONE
 from PIL import Image
+from plant import npy
 
 SEED = 5
 NOW = 1_795_401_600 * 10**9  # 2026-11-23 03:40 in the browser's zone
@@ -152,3 +154,24 @@ def test_a_rate_covers_the_last_seconds_and_starts_again_when_a_node_leaves_or_r
     [windows] = apply("pipelines/meter.js", "{ const meter = new module.Meter(); return input.map(([time, count]) => meter.read('a', [count], time)); }", [readings])
     assert [each and each["grown"][0] / each["seconds"] for each in windows] == [None, 10, 50 / 9, 20, None, 20, None, 30]
     assert apply("pipelines/meter.js", "module.percentile(input, 0.5)", [[], [0, 0, 0, 0, 4], [2, 0, 0, 6]]) == [None, 1.5e6, 5e5 + 5e5 / 3]
+
+
+def test_blocks_of_samples(apply, chance):
+    decode = """{
+      const found = module.signalOf({bytes: Uint8Array.from(atob(input), (each) => each.charCodeAt(0)), whole: true}, 'a/b; Rate="2.5"');
+      return found && [found.rate, found.channels.map((each) => [...each])];
+    }"""
+    table = numpy.array([[-100, 3], [0, 127], [1, -7]])
+    arrays = [numpy.array(abs(table) if kind[0] == "u" else table / 4 if kind[0] == "f" else table, endian + kind, order=order)
+              for endian in "<>" for kind in ("i1", "i2", "i4", "i8", "u1", "u2", "u4", "u8", "f2", "f4", "f8") for order in "CF"]
+    good = {npy(each): [2.5, each.T.tolist()] for each in arrays}
+    good[npy(numpy.array([1, numpy.inf, numpy.nan, 1e300]))] = [2.5, [[1, None, None, None]]]
+    for kind, width, data in (1, 1, b"\0\xc0"), (1, 2, b"\0\x80\0\x40"), (1, 3, b"\0\0\x80\0\0\x40"), (1, 4, b"\0\0\0\x80\0\0\0\x40"), (3, 4, struct.pack("<ff", -1, 0.5)):
+        plain, extensible = (struct.pack("<HHIIHH", tag, 1, 8000, 0, width, 8 * width) for tag in (kind, 0xFFFE))
+        for described, size in (plain, len(data)), (extensible + struct.pack("<8xH14x", kind), 0xFFFFFFFF):
+            good[b"RIFF\0\0\0\0WAVELIST\1\0\0\0x\0fmt " + struct.pack("<I", len(described)) + described + b"data" + struct.pack("<I", size) + data] = [8000, [[-1, 0.5]]]
+    good |= dict.fromkeys([npy(numpy.zeros(0)), npy(numpy.zeros((2, 2, 2))), npy(numpy.zeros(3, complex)), npy(numpy.zeros(3))[:-1]])
+    assert apply("signals/decode.js", decode, [base64.b64encode(each).decode() for each in good]) == list(good.values())
+    mutated = [bytes(mutate(chance, chance.choice(list(good)), b"\0\1\3\xff019(), ")) for _ in range(2000)]
+    for data, result in zip(mutated, apply("signals/decode.js", decode, [base64.b64encode(each).decode() for each in mutated]), strict=True):
+        assert result is None or (isinstance(result, list) and sum(map(len, result[1])) <= len(data)), (data, result)
