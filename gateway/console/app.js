@@ -11,10 +11,11 @@ import { health } from './cluster/health.js';
 import * as cluster from './cluster/page.js';
 import * as objects from './objects/page.js';
 import * as pipelines from './pipelines/page.js';
+import * as plot from './plot/page.js';
 import * as result from './result/page.js';
 
 const LISTED = { cameras: ['Cameras', cameras], objects: ['Objects', objects], pipelines: ['Pipelines', pipelines], cluster: ['Cluster', cluster] };
-const PAGES = { ...LISTED, result: ['Result', result] };
+const PAGES = { ...LISTED, plot: ['Plot', plot], result: ['Result', result] };
 const main = document.querySelector('main');
 const places = new Map(); // page -> its last address, to which the navigation leads back
 let mounted = null;

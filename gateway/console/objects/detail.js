@@ -44,7 +44,7 @@ function valueCard({ key, version: current, value, absent }, live) {
   ]));
 }
 
-function versionsCard({ versions, version, short }, { at, clock }) {
+function versionsCard({ versions, version, short }, { at, clock }, plotLink) {
   const rows = versions.map((each) => {
     const time = timeOf(each, clock);
     // A later version with the same event time hides this one by that clock.
@@ -58,7 +58,7 @@ function versionsCard({ versions, version, short }, { at, clock }) {
       ],
     };
   });
-  return card('versions', 'Versions', numberForm('goto', 'Go to', 'version', null, (number) => number && route.go({ version: number })),
+  return card('versions', 'Versions', [plotLink, numberForm('goto', 'Go to', 'version', null, (number) => number && route.go({ version: number }))],
     rows.length > 0 ? table(['Version', clock === 'object' ? 'Event time' : 'Committed', '#Value'], rows) : note('This key has no versions.'));
 }
 
@@ -69,11 +69,11 @@ function changesCard({ version, baseNumber, base, difference }, view) {
   return card('changes', 'Changes', numberForm('base', 'Since version', baseNumber, view.base, (number) => route.replace({ base: number })), difference ?? note(missing));
 }
 
-// `history` is the key's plot or film, if it has one.
-export function detail(frame, history) {
+// `history` is the key's plot or film, if it has one. Otherwise `plotLink` can lead to its states.
+export function detail(frame, history, plotLink) {
   const { detail: state, view, cut } = frame;
   const cause = state.cause && causeCard(state.cause);
   return h('div#detail', { 'data-key': state.key, 'data-version': state.version?.version },
     h('div.column', {}, valueCard(state, view.at === null), state.cause?.written_by === 'lambda' ? [cause, history] : [history, cause]),
-    h('div.column', {}, versionsCard(state, cut), changesCard(state, view)));
+    h('div.column', {}, versionsCard(state, cut, plotLink), changesCard(state, view)));
 }

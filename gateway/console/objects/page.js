@@ -15,7 +15,7 @@ import { openUpload } from './changes.js';
 import { detail } from './detail.js';
 import { film, loadFilm } from './film.js';
 import { loadFrame } from './frame.js';
-import { plot } from './plot.js';
+import { plot, plotLink } from './plot.js';
 import { clusterTime, history } from './reads.js';
 import { neighbor, survey } from './survey.js';
 import { currentView } from './view.js';
@@ -148,7 +148,7 @@ class Page {
     const history = key && (this.film?.key === key ? film(this.film, at, timeline) : plot(lane, this.blocks?.key === key ? this.blocks : null, at, timeline));
     return [
       frame.open && frame.view.at !== null && h('p#open.notice.plain', {}, 'Not final: versions with an earlier event time can still arrive.'),
-      key && detail(frame, history),
+      key && detail(frame, history, !history && lane?.samples.some(({ states }) => states?.size > 0) && plotLink('Plot', key, '', timeline)),
       board(frame, timeline),
     ];
   }

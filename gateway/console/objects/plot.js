@@ -4,6 +4,7 @@ import { color, h } from '../base/dom.js';
 import { duration, plural, sentence, visible } from '../base/format.js';
 import { card, note } from '../base/parts.js';
 import { route } from '../base/route.js';
+import { toPlot } from '../plot/address.js';
 import { blockLines, blocksCaption } from '../signals/blocks.js';
 import { positionOf, timeAt } from '../time/axis.js';
 import { SECOND } from '../time/time.js';
@@ -31,6 +32,9 @@ function linesOf(lane, blocks, field, span) {
   return !lane.dense || lane.extremes.error ? [curve(lane, field, span)] : band(lane.field === field ? lane.extremes.steps : [], span);
 }
 
+export const plotLink = (text, key, field, timeline) =>
+  h('a.button', { href: toPlot(key, field, timeline.clock, timeline.zoomed && timeline.span), title: 'Plot it with other members and keys' }, text);
+
 // Null if the lane has neither numbers nor `blocks`.
 export function plot(lane, blocks, at, timeline) {
   const { span } = timeline;
@@ -43,6 +47,6 @@ export function plot(lane, blocks, at, timeline) {
     lane.fields.map((each) => h('option', { key: each, value: each }, visible(fieldName(each)))));
   const silence = timeline.at === null && at - lane.end > SILENCE && ` The last version is ${duration(at - lane.end)} old.`;
   const squeezed = !timeline.zoomed && timeline.written && positionOf(span, timeline.written.to) < 0.5;
-  const tools = [squeezed && h('button', { onclick: () => timeline.toggleFit() }, 'Zoom to the versions'), choice];
+  const tools = [squeezed && h('button', { onclick: () => timeline.toggleFit() }, 'Zoom to the versions'), choice, plotLink('Add lines', lane.key, field, timeline)];
   return card('plot', 'Plot', tools, drawing, note(blocks ? blocksCaption(blocks) : caption(lane, field) + lateNote(lane), silence));
 }

@@ -17,6 +17,7 @@ addsitedir(str(pathlib.Path(__file__).resolve().parents[3] / "lib"))
 from browser import Browser
 from harness import Busy, Empty
 from PIL import Image, ImageDraw
+from plant import DAY, START, put_day_of_blocks, put_machine
 
 SECONDS = 24
 CAMERAS = ("barn", "gate", "meadow")
@@ -141,6 +142,11 @@ def main(folder):
             shot("dark", f"objects?prefix=farm/&key=farm/sensor/temperature&at={at}", "#plot")
             browser.cdp("Emulation.setEmulatedMedia", features=[])
             shot("cluster", "cluster", ".node")
+            put_day_of_blocks(http, "vib/pump", 60, 2000)
+            put_machine(http, "plant/pump")
+            shot("blocks", "objects?prefix=vib/&key=vib/pump&clock=object", "#plot")
+            lines = f"plot?line=plant/pump~/celsius&line=plant/pump~/state&clock=object&from={START + DAY}s&to={START + 2 * DAY}s&earlier=1d"
+            shot("lines", lines, ".states")
 
             def keep_feeding(client):
                 for step in range(4 * SECONDS, 10_000):
@@ -153,7 +159,7 @@ def main(folder):
                 shot("pipelines", "pipelines?lambda=herd.detect", "#lines div", 4)
                 browser.resize(390, 800)
                 for name, place, ready in (("objects", "objects?prefix=farm/", ".spark"), ("detail", "objects?prefix=farm/&key=farm/camera/gate", "#film"),
-                                           ("pipelines", "pipelines", ".flow"), ("cluster", "cluster", ".node")):
+                                           ("lines", lines, ".states"), ("pipelines", "pipelines", ".flow"), ("cluster", "cluster", ".node")):
                     shot(f"narrow-{name}", place, ready)
             browser.resize(1360, 900)
             for node in (2, 3):
