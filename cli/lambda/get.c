@@ -1,12 +1,14 @@
 /* lambda get. Scripts parse its JSON, so a pipe gets the summary only if it asks for it. */
 #include "cli/lambda/get.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "cli/lambda/health.h"
 #include "cli/lambda/lambda.h"
 #include "protocol/lambda/backfill/replace.h"
+#include "protocol/lambda/options/lambda_options.h"
 
 #define VALUE_BYTES_MAX 144 /* with its heading, a row fills at most two lines of 80 columns */
 #define COUNT(array)    (sizeof(array) / sizeof((array)[0]))
@@ -80,6 +82,32 @@ static void print_counters(json_t *counters)
     print_list("counters", &list);
 }
 
+/* An upload keeps these without naming them. Of the configuration, which can hold secrets, it prints only the names. */
+static void print_kept_settings(const json_t *lambda)
+{
+    struct lambda_options options = {0};
+    char error[LAMBDA_OPTION_ERROR_BYTES];
+    json_auto_t *chosen = cli_must(json_object());
+    struct bytes list = {0};
+    const char *name;
+    json_t *value;
+    if (lambda_options_read(&options, lambda, error, sizeof(error)) && lambda_options_write(&options, false, chosen)) {
+        json_object_del(chosen, "conventions"); /* these two have their own rows */
+        json_object_del(chosen, "deletes");
+        json_object_foreach(chosen, name, value)
+        {
+            char *text = cli_must(json_dumps(value, JSON_ENCODE_ANY | JSON_COMPACT));
+            add_item(&list, name, json_is_string(value) ? json_string_value(value) : text);
+            free(text);
+        }
+    }
+    print_list("settings", &list);
+    list = (struct bytes){0};
+    json_object_foreach(json_object_get(lambda, "config"), name, value)
+        cli_must_status(bytes_printf(&list, "%s%s", list.size > 0 ? ", " : "", name));
+    print_list("config", &list);
+}
+
 static void print_summary(const json_t *lambda)
 {
     char scratch[CLI_NUMBER_BYTES];
@@ -91,6 +119,7 @@ static void print_summary(const json_t *lambda)
     print_row("health", health.summary[0] != '\0' ? health.summary : health.status);
     print_triggers(lambda);
     print_members("options", lambda, NAMES("isolation", "placement", "order"));
+    print_kept_settings(lambda);
     const char *mark = json_string_value(json_object_get(lambda, "conventions"));
     print_row("outdated", mark != NULL && strcmp(mark, "level-5") == 0 ? "from before 0.6.0; upload it again" : NULL);
     print_row("deletes", json_is_true(json_object_get(lambda, "deletes")) ? "yes" : NULL);

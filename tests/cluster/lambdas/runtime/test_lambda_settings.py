@@ -86,6 +86,8 @@ def test_an_upload_keeps_the_options_that_it_omits(store):
     first = settings(store, "kept", *KEPT)
     assert again("--max-hops", 0).stderr == ""
     assert settings(store, "kept", *KEPT, "max_hops") == [*first, 0]
+    rows = {line[:12].strip(): line[12:] for line in store.cli("lambda", "get", "kept", "--summary").stdout.splitlines()}
+    assert rows["settings"] == "retry_ms 60000, deadline_ms 9000" and sorted(rows["config"].split(", ")) == sorted(CONFIG)
     again("--canary", 0.5)
     assert store.http().call("POST", "/v1/lambdas/kept/promote").status == 200
     assert settings(store, "kept", *KEPT) == first
