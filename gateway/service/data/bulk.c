@@ -283,13 +283,19 @@ static bool allow(struct bulk_stream *self, struct sluice_operation *put, struct
     if (self->options.backfill && auth_key(call->subject, AUTH_ADMIN, put->key, put->key_size, &why) != SLUICE_OK)
         return service_refuse(call, SLUICE_FORBIDDEN,
                               "backfill changes final results, and needs the admin role for the key");
+    if (!put->has_object_time)
+        return true;
     /* Line protocol has its `precision` for old points, and its bare numbers are nanoseconds by definition. */
-    if (put->has_object_time && timestamp_needs_unit(time) && time.form == TIMESTAMP_BARE) {
-        self->has_relative_clock |= time.ns <= NS_PER_S;
-        time.may_be_old = !self->has_relative_clock && strcmp(call->operation->name, "putMany") == 0;
-    }
-    return !put->has_object_time ||
-           times_convert(call, "object_time", time, true, put->key, put->key_size, &put->object_time_ns);
+    const bool is_bare = time.form == TIMESTAMP_BARE && timestamp_needs_unit(time);
+    const bool is_point = is_bare && strcmp(call->operation->name, "putMany") != 0;
+    self->has_relative_clock |= is_bare && time.ns <= NS_PER_S;
+    time.may_be_old = is_bare && !is_point && !self->has_relative_clock;
+    if (times_convert(call, "object_time", time, true, put->key, put->key_size, &put->object_time_ns))
+        return true;
+    return is_point && call->status == SLUICE_INVALID &&
+           service_refuse(call, SLUICE_INVALID,
+                          "the timestamp needs its unit: add precision=s, ms, us or ns to the request, or correct the "
+                          "pool's event_time_unit");
 }
 
 /* Equal records with one event time all count only if the store gets them together. */

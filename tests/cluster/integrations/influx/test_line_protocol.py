@@ -97,7 +97,7 @@ def test_precisions(db):
 
 def test_without_a_precision_the_present_or_the_pool_tells_the_unit(db):
     now = int(time.time())
-    assert "line 2 ('m v=2 1700000000'): " in db.write(f"m v=1 {now}\nm v=2 1700000000").json["error"]
+    assert "line 2 ('m v=2 1700000000'): the timestamp needs its unit: add precision" in db.write(f"m v=1 {now}\nm v=2 1700000000").json["error"]
     db.cluster.cli("pool", "put", f"{db.name}/unit", "--event-time-unit", "ns")
     assert db.write("unit,a=b v=1 1700000000").status == 204
     assert [at for _, at, _ in db.readings()] == [now * 10**9, 1700000000]
