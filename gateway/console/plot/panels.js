@@ -17,7 +17,7 @@ const STATE_HUES = [0, 1, 3, 4, 2, 5, 8, 6, 7, 9, 10, 11];
 const PALE_FROM = 0.1; // of the time, so that rare states stand out
 const MERGED_WITHIN = 0.001; // of the width; nearer runs of one state are one bar
 const OTHER = Symbol('other states');
-const hues = new Map(); // of the most frequent states on the page
+const usualHues = new Map(); // so that a state keeps its color in other lines and after a zoom
 
 const titleOf = ({ key, member }) => visible(`${key} ${fieldName(member)}`.trim());
 const toObjects = ({ key, member }, { clock }, at) => href('objects', { prefix: folderOf(key), key, field: member, clock: clock === 'object' ? clock : null, at });
@@ -86,7 +86,18 @@ function barsOf({ runs, span }, row, name) {
   return bars;
 }
 
+// The line's most frequent states, each with a hue of its own.
+function huesOf({ periods }) {
+  const hues = new Map();
+  for (const state of [...durationsOf(periods.flatMap(({ runs }) => runs)).keys()].slice(0, STATE_HUES.length)) {
+    if (!usualHues.has(state)) usualHues.set(state, STATE_HUES[usualHues.size % STATE_HUES.length]);
+    hues.set(state, [usualHues.get(state), ...STATE_HUES].find((hue) => ![...hues.values()].includes(hue)));
+  }
+  return hues;
+}
+
 function statePanel(line, plot) {
+  const hues = huesOf(line);
   const name = (state) => (hues.has(state) ? state : OTHER);
   const text = (state) => (state === OTHER ? 'Other states' : visible(state) || '(empty)');
   const totals = line.periods.map(({ runs }) => durationsOf(runs, name));
@@ -120,16 +131,7 @@ function axisOf({ key, member, kind, error, index }) {
   return route.get('axes') === 'one' ? 'numbers' : `numbers ${fieldName(member) || key.slice(folderOf(key).length)}`;
 }
 
-// A state keeps its color while it stays on the page.
-function assignHues({ lines }) {
-  const runs = lines.flatMap(({ kind, periods }) => (kind === 'states' ? periods.flatMap((period) => period.runs) : []));
-  const frequent = [...durationsOf(runs).keys()].slice(0, STATE_HUES.length);
-  for (const state of hues.keys()) if (!frequent.includes(state)) hues.delete(state);
-  for (const state of frequent) if (!hues.has(state)) hues.set(state, STATE_HUES.find((hue) => ![...hues.values()].includes(hue)));
-}
-
 export function panels(plot) {
-  assignHues(plot);
   return [...Map.groupBy(plot.lines, axisOf)].map(([name, lines]) => {
     const [line] = lines;
     if (line.error) return h('section.panel', { key: name }, h('div.name', {}, lineLabel(line, plot)), h('p.problem', {}, sentence(line.error.message)));

@@ -17,7 +17,7 @@ export function levelsOf(channels) {
       count++;
     }
   }
-  return { min: count > 0 ? min : NaN, max: count > 0 ? max : NaN, mean: sum / count, rms: Math.sqrt(squares / count), count };
+  return { min: count > 0 ? min : NaN, max: count > 0 ? max : NaN, mean: min === max ? min : sum / count, rms: Math.sqrt(squares / count), count };
 }
 
 // Points {x, y} of the lowest and the highest sample in each of some columns, so that no peak is lost. `place(index)` gives x.

@@ -56,6 +56,9 @@ def test_plain_states_bad_addresses_and_new_versions(page, lan):
     for rest, cause in ("to=1", "must be before its end"), ("to=soon", "Write a time like"), ("earlier=0d", "a duration such as"):
         page.open(lan.http_port, f"{place}&{rest}")
         page.see("#failure", cause)
+    put_rows(http, "valves/batch", [(at, {"name": f"batch {at // 3}", "alarm": at == 50}) for at in range(60)])
+    page.open(lan.http_port, f"plot?line=valves/batch~/alarm&line=valves/batch~/name&clock=object&to={START + 60}s")
+    page.see_exactly(".states .state", ["false", "true", "Other states", *(f"batch {number}" for number in range(12))])
     put(http, "valves/level", "3")
     page.open(lan.http_port, "plot?line=valves/level&from=-1h")
     page.until(lambda: page.run(HIGHEST) == [{"valves/level": 3}])

@@ -78,3 +78,6 @@ def test_few_blocks_are_one_waveform_with_its_gaps(page, lan):
     page.see("#plot .note", "4 blocks.")
     assert page.run(POINTS, "#plot")[:7] == [[0, 0], [0.125, 10], [0.25, 1], [0.375, 11], [0.375, None], [0.75, 3], [0.875, 13]]
     page.see("#changes", "RMS 7.81 → 9.434")
+    put(lan.http(), "joined/still", npy(numpy.full(50, 0.1)), "application/x-npy;rate=2")
+    page.open(lan.http_port, "objects?prefix=joined/&key=joined/still")
+    page.see_exactly("#value .note", ["RMS 0.1, minimum 0.1, maximum 0.1.", "Drag across a chart to zoom."])
