@@ -14,6 +14,8 @@ import pytest
 import sluice
 from grpc_stubs import Client, pb
 from harness import BUILD
+from lambda_upload import install_lambda
+from waiting import wait_for
 
 SEED = int(os.environ.get("SLUICE_SEED", "1"))
 SECOND, MINUTE, HOUR = 10**9, 60 * 10**9, 3600 * 10**9
@@ -86,6 +88,19 @@ def test_libsluice_gives_the_states_of_each_shift(cluster, press):
 
     assert call(SHIFTS).splitlines() == [f"{start} {state} {seconds * SECOND}" for start, state, seconds in PRESS_ROWS]
     assert "step must be" in call("25:00")
+
+
+def test_a_lambda_gets_the_states_of_each_shift(cluster, client, pool, press):
+    install_lambda(cluster, pool, f"""
+import sluice_lambda
+@sluice_lambda.on_key("{pool}/go")
+def run(event, context):
+    shifts = context.tensor("{press}", clock="event")["state"][{local("2024-10-26 22:00")}:{PRESS_END}].resample("{SHIFTS}", time_zone="{ZONE}")
+    context.put("{pool}/out", shifts.states()["running"].numpy().tolist())
+""")
+    client.put(f"{pool}/go", 1)
+    wait_for(lambda: client.list(f"{pool}/out"), 60, "the lambda writes nothing")
+    assert client.get(f"{pool}/out").decode() == [31500, 3600]
 
 
 @pytest.mark.parametrize("day", ["2024-03-30", "2024-10-26"])
