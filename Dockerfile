@@ -60,6 +60,7 @@ RUN apt-get update \
         libre2-9 \
         librocksdb7.8 \
         libseccomp2 \
+        libsnappy1v5 \
         libssl3 \
         libstdc++6 \
         libswscale6 \

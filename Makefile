@@ -47,7 +47,7 @@ cflags = -std=gnu23 -D_GNU_SOURCE= $(whole_unions) $(common) $(warnings) $(CFLAG
 # Debian's Abseil includes <ciso646>, which warns since C++20. Without the assertions, std::string calls a function
 # that Debian 12's libstdc++ lacks.
 cxxflags = -std=gnu++23 -D_GLIBCXX_ASSERTIONS $(whole_unions) $(common) $(warnings) -Wno-cpp $(CXXFLAGS)
-libs := -lrocksdb -lmicrohttpd -lgnutls -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzip -lz -lzstd -lre2 -labsl_time -labsl_time_zone -lisal -lssl -lcrypto -linih -lfuse3 -lseccomp -libverbs -lrdmacm -ldl -lpthread -lm $(LDLIBS)
+libs := -lrocksdb -lmicrohttpd -lgnutls -lcurl -lgrpc -lgpr -lprotobuf-c -ljansson -lzip -lz -lzstd -lsnappy -lre2 -labsl_time -labsl_time_zone -lisal -lssl -lcrypto -linih -lfuse3 -lseccomp -libverbs -lrdmacm -ldl -lpthread -lm $(LDLIBS)
 # For the objects that libsluice.so shares with the programs.
 pic := -fPIC -fno-semantic-interposition
 
@@ -72,7 +72,7 @@ sources = $(sort $(wildcard $(foreach d,$(call with_subfolders,$(1)),$(d)/*.c $(
 objects = $(patsubst %,$(out)/%.o,$(call sources,$(1)))
 library = $(out)/lib$(notdir $(1)).a
 
-proto_c := $(patsubst %.proto,$(out)/gen/%.pb-c.c,$(protos)) $(out)/gen/api/proto/descriptors.pb-c.c
+proto_c := $(patsubst %.proto,$(out)/gen/%.pb-c.c,$(protos) gateway/text/prometheus/remote.proto) $(out)/gen/api/proto/descriptors.pb-c.c
 libraries := $(foreach d,$(folders),$(call library,$(d)))
 programs := $(if $(call sources,cli),$(out)/sluice) $(if $(call sources,node/main),$(out)/sluiced) \
             $(if $(call sources,gateway/main),$(out)/sluice-gateway) $(out)/fabric-perf

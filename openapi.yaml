@@ -57,6 +57,7 @@ tags:
   - name: tokens
   - name: operation
   - name: influxdb
+  - name: prometheus
 
 paths:
   /v1/objects/{key}:
@@ -1372,6 +1373,36 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
         "507": {$ref: "#/components/responses/StorageFull"}
+
+  /api/v1/read:
+    post:
+      tags: [prometheus]
+      operationId: prometheusRead
+      summary: Serves numeric readings to Prometheus, by its protocol for remote read.
+      description: >-
+        See docs/guides/prometheus.md. The result has only the keys that the token may read. Both bodies are protocol
+        buffers in Snappy's block format, and the response has the type SAMPLES.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      requestBody:
+        content:
+          application/x-protobuf:
+            schema: {description: A ReadRequest., type: string}
+      responses:
+        "200":
+          description: "A ReadResponse, with `Content-Encoding: snappy`."
+          content:
+            application/x-protobuf:
+              schema: {type: string}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
 
   /ping:
     get:

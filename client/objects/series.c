@@ -266,7 +266,7 @@ static enum sluice_status take_slice(struct series_job *self, const struct reply
         states ? take_states(self, (struct slice){data, size}, (reply->flags & WIRE_FLAG_MORE) == 0) : SLUICE_OK;
     if (status != SLUICE_OK)
         return status;
-    const size_t steps = self->options.detections || states ? 0 : size / step_size;
+    const size_t steps = self->options.detections || self->options.values || states ? 0 : size / step_size;
     const size_t count = self->wanted.step_ns != 0 ? steps : head.rows;
     if (count > self->left - self->taken)
         return SLUICE_INTERNAL;
@@ -431,7 +431,7 @@ static void go(struct job *job)
     char detail[HISTORY_DETAIL_BYTES];
     if (!self->resumes)
         self->progress.history = history__stamp(map);
-    const bool too_early = self->options.states && map->level < SERIES_RECORDS_LEVEL;
+    const bool too_early = (self->options.states || self->options.values) && map->level < SERIES_RECORDS_LEVEL;
     if (too_early && sluice__level_pending(job->client))
         job__refuse(job, SLUICE_UNAVAILABLE, LEVEL_PENDING_ERROR);
     else if (too_early)
@@ -516,6 +516,8 @@ static bool init(struct series_job *self, const struct sluice_series *request, c
         self->request.flags |= SERIES_DETECTIONS;
     if (self->options.states)
         self->request.flags |= SERIES_STATES;
+    if (self->options.values)
+        self->request.flags |= SERIES_VALUES;
     if (request->member != NULL)
         memcpy(self->request.member, request->member, strlen(request->member));
     self->cut = cut != NULL ? *cut : (struct read_cut){.time = UINT64_MAX, .until = UINT64_MAX};

@@ -53,6 +53,7 @@ enum body_kind {
     BODY_LAMBDA,
     BODY_BACKUP,
     BODY_CHUNKS,
+    BODY_SNAPPY,
     BODY_LINES,
     BODY_POINTS
 };

@@ -377,6 +377,7 @@ static uint64_t body_limit(const struct request *request)
     case BODY_POINTS:
         return INT64_MAX;
     case BODY_JSON:
+    case BODY_SNAPPY:
     case BODY_NONE:
         break;
     }
@@ -448,7 +449,8 @@ static bool check_representation(struct request *request)
         return false;
     }
     bool stored_as_sent = body == BODY_VALUE && request->method != METHOD_PATCH;
-    if (stored_as_sent || body == BODY_POINTS || media_is_identity(request->headers.content_encoding))
+    if (stored_as_sent || body == BODY_POINTS || body == BODY_SNAPPY ||
+        media_is_identity(request->headers.content_encoding))
         return true;
     reply__problem(request, SLUICE_UNSUPPORTED_MEDIA,
                    "only the value of a put can have a Content-Encoding; send this body unencoded");

@@ -6,6 +6,7 @@
 #include "gateway/http/handlers/bulk.h"
 #include "gateway/http/handlers/invoke.h"
 #include "gateway/http/handlers/large.h"
+#include "gateway/http/handlers/prometheus.h"
 #include "gateway/http/handlers/series.h"
 #include "gateway/http/influx/influx.h"
 
@@ -45,6 +46,7 @@ static const struct endpoint special[] = {
     {.name = "influxWriteV2", .body = BODY_POINTS, .check = influx__check, .run = influx__run},
     {.name = "influxPing", .run = influx__ping},
     {.name = "influxHealth", .run = influx__health},
+    {.name = "prometheusRead", .body = BODY_SNAPPY, .run = prometheus__read},
     {.name = "watch", .no_head = true, .events = true, .check = watch__check, .run = watch__run},
     {.name = "appendToUpload", .body = BODY_CHUNKS, .check = upload__check, .run = upload__append},
     {.name = "backup", .no_head = true, .run = backup__run},

@@ -145,6 +145,10 @@ const struct operation operation_table[] = {
     {"influxHealth", "GET", "/health", NULL,
      .scope = SCOPE_PUBLIC},
 
+    /* Prometheus's remote read */
+    {"prometheusRead", "POST", "/api/v1/read", NULL,
+     .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .parameters = TAKES({BODY("queries", BYTES)})},
+
     /* Removal. These have paths of their own, so that no DELETE with a mistyped or empty key becomes one. */
     {"deletePrefix", "POST", "/v1/delete-prefix", "/sluice.v1.Store/DeletePrefix",
      .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = removal__delete_prefix, .many_commits = true,

@@ -32,6 +32,8 @@ _Static_assert(sizeof(struct series_position) == 104, "frozen layout");
 /* Instead of steps, a record with the state's name for the slice's first state and for each change. A delete has an
  * empty name. The lookback of the tail finds the state at from_ns. */
 #define SERIES_STATES 0x400U
+/* Instead of steps, a record with each value that is valid JSON, but no array. */
+#define SERIES_VALUES 0x800U
 constexpr uint32_t SERIES_RECORDS_LEVEL = 8;
 
 /* It is not aligned, and is followed by its text. */

@@ -60,6 +60,7 @@ struct step_options {
     bool increase;    /* each struct sluice_step is followed by a struct counter_tally */
     bool counts_late; /* an object's `version` is the number of late readings that the steps leave out */
     bool states;      /* struct sluice_state_time instead of steps */
+    bool values;      /* the records of SERIES_VALUES instead of steps, whose length does not matter */
     bool detections;  /* the events of detections.h instead of steps; step_ns is their longest pause */
 };
 

@@ -224,7 +224,7 @@ static bool start_lookahead(struct scan *self)
     return true;
 }
 
-/* These six take an empty text for a value that is not readable. False: the slice ends before this version. */
+/* These seven take an empty text for a value that is not readable. False: the slice ends before this version. */
 static bool seek_previous(struct scan *self, struct json_text text)
 {
     struct series_counter *counter = &self->counter;
@@ -304,6 +304,13 @@ static bool send_record(struct scan *self, uint64_t time, struct json_text text)
     if (self->status == SLUICE_OK)
         self->status = bytes_append(&self->slice->body, text.data, text.size);
     return self->status == SLUICE_OK;
+}
+
+static bool add_value(struct scan *self, uint64_t time, struct json_text text)
+{
+    struct reading_value value;
+    return !reading_find(text, &self->path, &value) || value.kind == READING_MISSING || value.kind == READING_ARRAY ||
+           send_record(self, time, value.text);
 }
 
 static bool wants_states(const struct scan *self)
@@ -404,9 +411,11 @@ static bool take(struct scan *self, const struct version *version, uint64_t time
     /* A camera's frames are thus counted without being read. */
     if (needed || version->value_size > CLOCK_WORK)
         self->request.position.eager = needed;
+    const bool wants_values = (self->request.flags & SERIES_VALUES) != 0;
     const bool taken = self->table != NULL        ? add_row(self, version, time, text)
                        : self->detections != NULL ? add_result(self, version, time, text)
                        : wants_states(self)       ? add_state(self, version, time, text)
+                       : wants_values             ? add_value(self, time, text)
                        : self->looks_back         ? seek_previous(self, text)
                        : self->looks_ahead        ? seek_next(self, text)
                                                   : add_to_step(self, MIN(time, INT64_MAX), text);
@@ -759,9 +768,9 @@ enum sluice_status series__scan(struct replica *replica, const struct query *que
     self.until_ns = host__turn(replica->host) + choose_slice_ns(replica->host, &self.request.position);
     const bool columns = self.request.step_ns == 0;
     if (reading_path_init(&self.path, self.request.member) != NULL ||
-        (self.request.flags &
-         ~(uint64_t)(SERIES_DELAYED |
-                     (columns ? SERIES_TIMES_ONLY : SERIES_DETECTIONS | SERIES_LATE | SERIES_STATES))) != 0)
+        (self.request.flags & ~(uint64_t)(SERIES_DELAYED | (columns ? SERIES_TIMES_ONLY
+                                                                    : SERIES_DETECTIONS | SERIES_LATE | SERIES_STATES |
+                                                                          SERIES_VALUES))) != 0)
         return SLUICE_INVALID;
     self.table = columns ? table_create() : NULL;
     if (columns && self.table == NULL)

@@ -167,7 +167,7 @@ void service_series(struct service_call *call, struct sluice_series *series, con
 {
     const bool allowed = (series->prefix ? allow_prefix : service_allow_key)(call, series->key, series->key_size);
     struct step_options all = *options;
-    all.counts_late = series->by_object_time && series->step_ns != 0 && !options->detections;
+    all.counts_late = series->by_object_time && series->step_ns != 0 && !options->detections && !options->values;
     if (proceed(call, allowed, &series->call, done, arg))
         sluice__series_with(call->service->client, series, &all, done, arg);
 }

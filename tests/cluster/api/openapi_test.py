@@ -315,6 +315,8 @@ def points(port):
         call(port, "POST", path, 422, b"air v=2", ("Idempotency-Key: points",))
     call(port, "GET", "/v1/aggregates?prefix=points/&step=1h", 200, None, ("Accept: text/csv",))
     call(port, "GET", "/v1/aggregates?prefix=points/&step=06:00,18:00&member=celsius&states=true&time_zone=UTC", 200)
+    for body, status in (b"\x04\x0c\x0a\x02\x10\x01", 200), (b"{}", 400), (b"\xff\xff\x7f", 413):
+        call(port, "POST", "/api/v1/read", status, body, ("Content-Encoding: snappy",))
     call(port, "GET", "/ping", 204)
     call(port, "GET", "/ping?verbose=true", 200)
     call(port, "GET", "/health", 200)

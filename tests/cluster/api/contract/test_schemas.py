@@ -10,7 +10,7 @@ from transports import TABLE, method_of
 
 OPENAPI = yaml.load((ROOT / "openapi.yaml").read_text(), yaml.CSafeLoader)
 REST_ONLY = {"getColumns", "getDetections", "getHealth", "getReadiness", "getMetrics", "getInterface", "getConsole", "getConsoleFile", "callMirrorTarget", "callMirrorSource",
-             "influxWrite", "influxWriteV2", "influxPing", "influxHealth"}
+             "influxWrite", "influxWriteV2", "influxPing", "influxHealth", "prometheusRead"}
 HEADERS_WITHOUT_FIELDS = {"Sluice-Timeout", "Sluice-Processing-Timeout", "Sluice-After", "traceparent", "Content-Digest", "Content-MD5"}
 FIELDS_OF_HEADERS = {"If-Match": {"if_version", "if_epoch", "if_present"}, "If-None-Match": {"if_absent"}, "Range": {"offset", "length"},
                      "Idempotency-Key": {"idempotency_key"}, "Sluice-Object-Time": {"object_time_ns"}, "Sluice-Labels": {"labels"}}
