@@ -338,6 +338,10 @@ void ask__route(struct ask *self)
             verdict_later(self, SLUICE_UNAVAILABLE, "no live pool holds the key; nothing was applied");
         return;
     }
+    if (self->shard != 0 && self->shard != route->id) {
+        verdict_later(self, SLUICE_AGAIN, "the key now belongs to another shard");
+        return;
+    }
     bool anywhere = self->any_replica && !self->needs_leader;
     struct peer *peer = route__choose(route, anywhere, anywhere ? self->silent : 0);
     if (peer == NULL && anywhere && self->silent != 0) {

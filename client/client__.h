@@ -244,7 +244,8 @@ struct route {
     struct timer retry;
     struct ask *probe; /* finds out whether somebody else leads by now, while node `silent` does not answer */
     uint16_t silent;
-    bool gone; /* the map has it no more */
+    bool gone;            /* the map has it no more */
+    uint64_t first_stamp; /* the run_map_stamp of the map under which it first got an effect; 0: it has got none */
 };
 
 /* A cluster map that a node sent. */
@@ -254,6 +255,9 @@ void route__drop_map(struct sluice_client *self);
 struct route *route__find(const struct sluice_client *self, uint32_t shard);
 /* The shard of a key; NULL: no live pool holds it, or the affinity does not compile. */
 struct route *route__of_key(const struct sluice_client *self, const char *key, size_t size);
+/* The same in a pool of the client's map, which may enclose the key's own. */
+struct route *route__in_pool(const struct sluice_client *self, const struct map_pool *pool, const char *key,
+                             size_t size);
 /* A connected peer for a request; NULL: none. */
 struct peer *route__choose(struct route *self, bool any_replica, uint64_t silent);
 void route__park(struct route *self, struct ask *ask, bool first);
@@ -311,7 +315,7 @@ struct ask {
     bool detaches;    /* its owner understands reply.detached */
     bool once;        /* whatever the first node answers is the answer */
     uint16_t node;
-    uint32_t shard;
+    uint32_t shard; /* with ASK_KEY: 0, or it fails with AGAIN once the key belongs to another shard */
     const char *key;
     size_t key_size;
     uint32_t flags;

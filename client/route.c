@@ -64,13 +64,11 @@ struct route *route__find(const struct sluice_client *self, uint32_t shard)
     return found == NULL ? NULL : *found;
 }
 
-struct route *route__of_key(const struct sluice_client *self, const char *key, size_t size)
+inline struct route *route__in_pool(const struct sluice_client *self, const struct map_pool *pool, const char *key,
+                                    size_t size)
 {
-    const struct map_pool *pool = self->map == NULL ? NULL : map_pool_of(self->map, key, size);
     const char *token = key;
     size_t token_size = size;
-    if (pool == NULL)
-        return NULL;
     if (pool->affinity != NULL) {
         const struct pattern *affinity = self->affinities[pool - self->map->pools];
         if (affinity == NULL)
@@ -82,6 +80,12 @@ struct route *route__of_key(const struct sluice_client *self, const char *key, s
         }
     }
     return route__find(self, map_shard_of(pool, token, token_size));
+}
+
+struct route *route__of_key(const struct sluice_client *self, const char *key, size_t size)
+{
+    const struct map_pool *pool = self->map == NULL ? NULL : map_pool_of(self->map, key, size);
+    return pool == NULL ? NULL : route__in_pool(self, pool, key, size);
 }
 
 bool route__shards_of_prefix(const struct sluice_client *self, const char *prefix, size_t size, uint32_t **out,

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/sluice_removal.h"
 #include "client/grants__.h"
 #include "client/lambda/backfill/outdated.h"
 #include "client/lambda/backfill/pinning__.h"
@@ -12,6 +13,7 @@
 #include "client/objects/objects__.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/parked_retry.h"
+#include "protocol/lambda/refusals.h"
 
 #define SHOWN_MAX   1000u  /* with what they say: for one lambda */
 #define COUNTED_MAX 10000u /* over all lambdas */
@@ -66,6 +68,7 @@ static json_t *event_json(const struct sluice_object *note, const struct map_lam
     json_object_del(event, PARKED_SINCE);
     json_object_del(event, "labels");
     json_object_del(event, "outbox");
+    json_object_del(event, PARKED_VALUES);
     json_object_del(event, "sent");
     json_object_del(event, "timer_record");
     json_object_set_new(event, LAMBDA_PINS, lambda_pins_show(json_object_get(event, LAMBDA_PINS)));
@@ -135,6 +138,7 @@ struct parked_job;
 struct writing {
     struct parked_job *owner;
     struct job *write; /* NULL: free */
+    const struct note *note;
 };
 
 struct parked_job {
@@ -211,6 +215,37 @@ static void finish(struct parked_job *self)
 
 static void go_on(struct parked_job *self);
 
+/* The large values of a skipped record's writes. Nobody waits for their deletion. */
+struct leftovers {
+    struct sluice_client *client;
+    char prefix[];
+};
+
+static void delete_leftovers(void *arg, const struct sluice_answer *step)
+{
+    struct leftovers *self = arg;
+    json_auto_t *result = step != NULL && step->status == SLUICE_OK ? json_loads(step->json, 0, NULL) : NULL;
+    const struct sluice_delete_prefix request = {
+        .call.admin = true, .prefix = self->prefix, .prefix_size = strlen(self->prefix)};
+    if (step == NULL || json_is_true(json_object_get(result, "more")))
+        sluice_delete_prefix(self->client, &request, delete_leftovers, self);
+    else
+        free(self);
+}
+
+static void delete_values(struct sluice_client *client, const struct note *note)
+{
+    json_auto_t *event = json_loadb(note->data, note->data_size, 0, NULL);
+    const char *prefix = json_string_value(json_object_get(event, PARKED_VALUES));
+    struct leftovers *self =
+        prefix != NULL && refusals_is_value(prefix, strlen(prefix)) ? malloc(sizeof(*self) + strlen(prefix) + 1) : NULL;
+    if (self == NULL)
+        return;
+    self->client = client;
+    memcpy(self->prefix, prefix, strlen(prefix) + 1);
+    delete_leftovers(self, NULL);
+}
+
 static void written(void *arg, const struct sluice_answer *answer)
 {
     struct writing *writing = arg;
@@ -219,6 +254,8 @@ static void written(void *arg, const struct sluice_answer *answer)
     self->in_flight--;
     if (answer->status == SLUICE_OK) {
         self->events++;
+        if (self->skip)
+            delete_values(self->job.client, writing->note);
     } else if (answer->status == SLUICE_CONDITION_FAILED) { /* somebody was faster */
         self->contended = true;
     } else if (answer->status != SLUICE_NOT_FOUND && answer->status != SLUICE_DELETED) {
@@ -245,6 +282,7 @@ static bool write_note(struct parked_job *self, const struct note *note)
     const struct sluice_write request = {
         .call = {.timeout_ms = left_ms(&self->job), .admin = true}, .operations = &operation, .operation_count = 1};
     writing->owner = self;
+    writing->note = note;
     writing->write = write__start(self->job.client, &request, written, writing);
     self->in_flight += writing->write != NULL;
     return writing->write != NULL;

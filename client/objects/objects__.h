@@ -38,6 +38,7 @@ struct write__identity {
     uint64_t origin_time;                 /* of the pipeline that it belongs to; 0: it begins one */
     const struct wire_run *run;           /* with all that follows it; copied. NULL: a command of version 1 */
     uint32_t shard;                       /* that it must go to; 0: that of its keys */
+    uint32_t key_shard;                   /* without `shard`: 0, or it fails with AGAIN if its key has another one */
     uint8_t kind;                         /* enum wire_command_kind; 0: a write */
     /* NULL, or where nodes hold the value of the only operation, a put; copied. */
     const struct wire_reference *reference;

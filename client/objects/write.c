@@ -358,7 +358,7 @@ static void write_start(struct write_job *self, const struct sluice_write *reque
     const struct wire_operation_view view = wire_operation_first(command);
     job__ask(&self->job, &self->ask, WIRE_WRITE, written);
     self->ask.target = self->shard != 0 ? ASK_SHARD : ASK_KEY;
-    self->ask.shard = self->shard;
+    self->ask.shard = self->shard != 0 ? self->shard : self->key_shard;
     self->ask.writes = true;
     self->ask.flags |= request->ack_delivered ? WIRE_FLAG_DELIVERED : 0;
     self->ask.key = view.key;
@@ -496,6 +496,7 @@ void write__as(struct sluice_client *client, const struct sluice_write *request,
     self->command->watermark = as->watermark;
     self->command->request_digest = as->origin_time; /* of no use without an idempotency key */
     self->shard = as->shard;
+    self->key_shard = as->key_shard;
     if (as->reference != NULL && (self->reference = malloc(sizeof(*self->reference))) != NULL)
         *self->reference = *as->reference;
     write_start(self, request);

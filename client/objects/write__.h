@@ -15,11 +15,12 @@ struct write_job {
     struct buf *operations; /* of a large command: a copy, which is sent in bulk */
     struct wire_reference *reference;
     size_t count;
-    uint32_t shard;    /* that it must go to; 0: that of its keys */
-    bool keyed;        /* an Idempotency-Key was given */
-    bool patches;      /* there is one among its operations */
-    bool purges;       /* its one operation is a purge */
-    uint64_t until_ns; /* not 0: it writes a descriptor, and its deadline is never later */
+    uint32_t shard;     /* that it must go to; 0: that of its keys */
+    uint32_t key_shard; /* as in struct write__identity */
+    bool keyed;         /* an Idempotency-Key was given */
+    bool patches;       /* there is one among its operations */
+    bool purges;        /* its one operation is a purge */
+    uint64_t until_ns;  /* not 0: it writes a descriptor, and its deadline is never later */
     enum sluice_write_into into;
     bool epochs;                    /* a condition names one */
     struct sluice_object objects[]; /* one per operation; room for the answer, until then the epoch of its condition */

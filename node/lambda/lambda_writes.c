@@ -2,6 +2,7 @@
  * client's thread starts all that are unsent in each round, and returns that round's responses together. */
 #include "client/lambda/runs/runs.h"
 #include "node/lambda/lambda_env.h"
+#include "protocol/lambda/refusals.h"
 
 /* Without a ledger, shards remember an effect for 15 minutes. Only its feed knows that an older one is unsent. */
 #define FINISH_WITHIN_NS (600 * NS_PER_S)
@@ -58,6 +59,13 @@ static void pool_made(void *arg, const struct sluice_answer *answer)
     send_requests(self, request);
 }
 
+static bool needs_state_pool(const struct run_request *request)
+{
+    if (request->kind == RUN_REQUEST_COMMIT)
+        return request->commit.state_count > 0;
+    return request->kind == RUN_REQUEST_WRITE && refusals_is_value(request->write.key, request->write.key_size);
+}
+
 static bool start_unsent(struct node__lambdas *self, struct sluice_client *client)
 {
     struct run_request *oldest = NULL, *next;
@@ -72,7 +80,7 @@ static bool start_unsent(struct node__lambdas *self, struct sluice_client *clien
         next = oldest->next;
         oldest->sender = self;
         /* If the run was on another node, this one may not have seen the pool yet. */
-        if (oldest->kind == RUN_REQUEST_COMMIT && oldest->commit.state_count > 0 && !atomic_load(&self->state_pool))
+        if (!atomic_load(&self->state_pool) && needs_state_pool(oldest))
             sluice__run_state_pool(client, &(struct sluice_call){.timeout_ms = oldest->timeout_ms}, pool_made, oldest);
         else
             start(client, oldest, now);

@@ -19,6 +19,8 @@
 #define PARKED_SHARDS "resource_shards"
 /* An optional member: an outbox in hexadecimal. A replay sends its writes, and does not call the handler. */
 #define PARKED_OUTBOX "outbox"
+/* An optional member: the prefix of the objects that hold the large values of that outbox; see refusals.h. */
+#define PARKED_VALUES "values"
 /* An optional member: the number of a run's writes that were refused, and that the record is about. */
 #define PARKED_WRITES "refused_writes"
 

@@ -3,6 +3,7 @@
 #include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/call.h"
 #include "protocol/lambda/checkpoint.h"
+#include "protocol/lambda/refusals.h"
 
 static const char *checks_error(const struct wire_run *run)
 {
@@ -33,13 +34,16 @@ const char *wire_run_error(const struct wire_command *command)
         return "the size of a run header does not fit its parts";
     const uint32_t known = WIRE_RUN_COMMITS | WIRE_RUN_LISTS | WIRE_RUN_COVERS | WIRE_RUN_LEDGER | WIRE_RUN_OLDEST |
                            WIRE_RUN_PRUNES | WIRE_RUN_TOMBSTONE | WIRE_RUN_CHAINED | WIRE_RUN_EVIDENCE |
-                           WIRE_RUN_SUCCEEDS;
+                           WIRE_RUN_SUCCEEDS | WIRE_RUN_REFUSES;
     if ((run->flags & ~known) != 0 || run->check_count > RUN_CHECKS_MAX)
         return "a run header has an unknown flag, or too many checks";
     if ((run->flags & (WIRE_RUN_CHAINED | WIRE_RUN_LEDGER)) == WIRE_RUN_CHAINED ||
         (run->flags & (WIRE_RUN_SUCCEEDS | WIRE_RUN_CHAINED)) == WIRE_RUN_SUCCEEDS)
         return "only a command with a ledger has a link";
     bool commits = (run->flags & WIRE_RUN_COMMITS) != 0;
+    if ((run->flags & WIRE_RUN_REFUSES) != 0 &&
+        (commits || command->kind != WIRE_COMMAND_COMMIT || (run->flags & WIRE_RUN_LEDGER) == 0))
+        return "a refusal is a command of its own, with a ledger";
     bool may_commit = command->kind == WIRE_COMMAND_WRITE || command->kind == WIRE_COMMAND_COMMIT;
     if (commits ? !may_commit || command->client == 0 : run->size != wire_run_head_size(run))
         return "only a commit with a client ID has checks or an outbox";

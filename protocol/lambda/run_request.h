@@ -17,6 +17,9 @@ enum run_request_kind {
     RUN_REQUEST_COMMIT,
     /* Sends one effect. Whoever repeats it, in whatever process, has it applied once. */
     RUN_REQUEST_WRITE,
+    /* Makes the refusal of `write` final; see refusals.h. The request carries it in `status`, and responds with it, or
+     * with the result that the write has had after all. */
+    RUN_REQUEST_REFUSE,
     /* Records in the feed's shard that its events up to `cursor.settled` are finished, and releases their outboxes. A
      * cursor only moves forward. */
     RUN_REQUEST_CURSOR,

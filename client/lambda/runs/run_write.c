@@ -3,6 +3,10 @@
 
 #include "client/lambda/runs/runs__.h"
 #include "client/objects/objects__.h"
+#include "protocol/lambda/checkpoint.h"
+#include "protocol/lambda/parked_retry.h"
+#include "protocol/lambda/refusals.h"
+#include "protocol/lambda/trigger_stamp.h"
 #include "protocol/stored_type.h"
 
 static struct sluice_operation operation_of(const struct lambda_write *write)
@@ -117,15 +121,16 @@ void run__write_as(struct sluice_client *client, const struct sluice_call *call,
                                .done = done,
                                .arg = arg};
     self->as.run = memcpy(self->run, as->run, as->run->size);
-    const struct sluice_get get = {.call.timeout_ms = call->timeout_ms,
+    const bool is_parked = refusals_is_value(write->source, write->source_size);
+    const struct sluice_get get = {.call = {.timeout_ms = call->timeout_ms, .admin = is_parked},
                                    .key = write->source,
                                    .key_size = write->source_size,
-                                   .version = write->source_version};
+                                   .version = is_parked ? 0 : write->source_version};
     sluice_get(client, &get, source_read, self);
 }
 
-void run__write(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
-                sluice_done done, void *arg)
+static void write_to(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
+                     uint32_t shard, sluice_done done, void *arg)
 {
     const struct wire_run fields = {.generation = write->generation, .origin = write->origin};
     const struct run_head head = run_head__make(fields, write->map_stamp, write->oldest, write->link);
@@ -134,7 +139,63 @@ void run__write(struct sluice_client *client, const struct sluice_call *call, co
         uint8_t room[sizeof(head) + EVIDENCE_BYTES_MAX];
     } whole;
     run_head__put(&head, write->evidence, &whole.run);
-    struct write__identity as = {.run = &whole.run};
+    struct write__identity as = {.run = &whole.run, .key_shard = shard};
     run_past__note_write(client, write->client, 0, write);
     run__write_as(client, call, write, &as, done, arg);
+}
+
+/* A write whose key's shard may be newer than its run, and so may lack its refusal. */
+struct moved {
+    struct sluice_client *client;
+    struct sluice_call call;
+    const struct lambda_write *write;
+    uint32_t shard;
+    uint64_t deadline_ns;
+    sluice_done done;
+    void *arg;
+};
+
+static void ledgers_asked(void *arg, const struct sluice_answer *answer)
+{
+    struct moved self = *(struct moved *)arg;
+    const uint64_t now = clock_monotonic_ns();
+    free(arg);
+    self.call.timeout_ms = now < self.deadline_ns ? (uint32_t)((self.deadline_ns - now) / NS_PER_MS) + 1 : 1;
+    if (answer->status == REFUSAL_NONE)
+        write_to(self.client, &self.call, self.write, self.shard, self.done, self.arg);
+    else
+        self.done(self.arg, answer);
+}
+
+/* The root pool's shards are never new. */
+static bool may_have_moved(const struct map *map, const struct map_pool *pool, struct route *route, uint64_t stamp)
+{
+    if (route->first_stamp == 0)
+        route->first_stamp = run_map_stamp(map->recovery.generation, map->epoch);
+    return run_stamp_untagged(stamp) < route->first_stamp && pool->prefix[0] != '\0' &&
+           map->level >= PARKED_RETRY_LEVEL;
+}
+
+void run__write(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
+                sluice_done done, void *arg)
+{
+    const struct map *map = client->map;
+    if (write->internal || write->trigger || write->map_stamp == 0 || write->map_stamp == RUN_TRIGGER_STAMP) {
+        write_to(client, call, write, 0, done, arg);
+        return;
+    }
+    const struct map_pool *pool = map != NULL ? map_pool_of(map, write->key, write->key_size) : NULL;
+    struct route *route = pool != NULL ? route__in_pool(client, pool, write->key, write->key_size) : NULL;
+    if (route != NULL && !may_have_moved(map, pool, route, write->map_stamp)) {
+        write_to(client, call, write, route->id, done, arg);
+        return;
+    }
+    struct moved *self = route != NULL ? malloc(sizeof(*self)) : NULL;
+    if (self == NULL) {
+        done(arg, &(struct sluice_answer){.status = route != NULL ? SLUICE_MEMORY : SLUICE_UNAVAILABLE,
+                                          .detail = "the write cannot be sent now"});
+        return;
+    }
+    *self = (struct moved){client, *call, write, route->id, job__deadline(client, call), done, arg};
+    run__refuse(client, call, write, REFUSAL_NONE, ledgers_asked, self);
 }

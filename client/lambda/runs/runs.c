@@ -231,12 +231,16 @@ static bool first_commits(const struct run_commit *commit, const struct map *map
     return outbox_write(commit->writes + 1, commit->write_count - 1, NULL, NULL) <= VOLATILE_OUTBOX_BYTES_MAX;
 }
 
+/* A refused first write stays in the outbox: its refusal needs a commit, and a new leader must meet it too. */
+static bool first_is_finished(const struct run_commit *commit)
+{
+    return commit->first_sent && !parked_keeps_refusal(commit->first_status, commit->writes[0].remove);
+}
+
 /* The run header with the checks, and with the writes that are left as its outbox. Heap; NULL without memory. */
 static struct wire_run *header_make(const struct run_commit *commit, bool with_first)
 {
-    /* A new leader must meet the refusal too, in case this one has not parked the write. */
-    const size_t first =
-        with_first || (commit->first_sent && !parked_keeps_refusal(commit->first_status, commit->writes[0].remove));
+    const size_t first = with_first || first_is_finished(commit);
     const uint8_t *evidence = with_first ? commit->writes[0].evidence : NULL;
     const struct lambda_write *writes = commit->writes + first;
     size_t count = commit->feed.generation == 0 ? 0 : commit->write_count - first;
@@ -304,14 +308,12 @@ static void own_written(struct commit_job *self, const struct sluice_answer *ans
     job__finish(&self->job, answer->status, answer->detail);
 }
 
-/* A record that is too large for an outbox is stored all the same. */
 static void refusals_committed(struct commit_job *self, const struct sluice_answer *answer)
 {
-    if (answer->status != SLUICE_OK && !run_write_refused(answer->status)) {
+    if (answer->status == SLUICE_OK)
+        store_record(self);
+    else
         job__fail(&self->job, answer->status, answer->detail);
-        return;
-    }
-    store_record(self);
 }
 
 static void written(void *arg, const struct sluice_answer *answer)
@@ -384,7 +386,7 @@ static bool needs_commit(const struct run_commit *commit)
 {
     if (commit->state_count > 0)
         return true;
-    for (size_t i = commit->first_sent; i < commit->write_count; i++)
+    for (size_t i = first_is_finished(commit); i < commit->write_count; i++)
         if (!commit->writes[i].trigger)
             return commit->feed.generation != 0;
     return false;
@@ -465,6 +467,8 @@ void sluice__run_request(struct sluice_client *client, struct run_request *reque
         run__commit(client, &call, &request->commit, done, arg);
     else if (request->kind == RUN_REQUEST_WRITE)
         run__write(client, &call, &request->write, done, arg);
+    else if (request->kind == RUN_REQUEST_REFUSE)
+        run__refuse(client, &call, &request->write, request->status, done, arg);
     else
         run__cursor(client, &call, request, done, arg);
 }

@@ -103,11 +103,15 @@ void run_backfill__write(struct sluice_client *client, const struct lambda_write
 /* Starts an ask that job__ask has set up for WIRE_OUTBOX. `wanted` is a revision, and an event if `count` is 2. */
 void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *wanted, size_t count);
 
-/* The three kinds of run_request. */
+/* The kinds of run_request. */
 void run__commit(struct sluice_client *client, const struct sluice_call *call, struct run_commit *commit,
                  sluice_done done, void *arg);
 void run__cursor(struct sluice_client *client, const struct sluice_call *call, const struct run_request *request,
                  sluice_done done, void *arg);
+/* run_refusals.c: logs `status` as the write's result; see protocol/lambda/refusals.h. Responds with it, or with the
+ * result that a ledger has instead. Borrows `write` until `done`. */
+void run__refuse(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
+                 enum sluice_status status, sluice_done done, void *arg);
 /* run_write.c */
 void run__write(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
                 sluice_done done, void *arg);

@@ -7,6 +7,8 @@
 
 #define LAMBDA__IN_FLIGHT_MAX 512U /* requests of one lambda on a node; half of a shard's window */
 
+#define LAMBDA__NAMED_BYTES_MIN (16U << 10) /* a shorter value is cheaper to copy than to compare and read again */
+
 #define LAMBDA__DISTRUST_LOADS 64U /* after a conflict: another node probably writes the name too */
 
 /* In the sequence of run_own_client. The record of a parked event has index 0. */
@@ -60,10 +62,13 @@ void lambda__effect_report(struct lambda__event *event);
 /* refusals.c */
 /* Was the write refused in a way that the event's record has to keep? */
 bool lambda__refusal_kept(const struct lambda__event *event, const struct lambda__effect *effect);
+/* Is its value an object that a record has named? */
+bool lambda__effect_parked(const struct lambda__effect *effect);
 /* "put", "patch", "remove" or "trigger". */
 const char *lambda__effect_verb(const struct lambda__effect *effect);
 const char *lambda__refusal_reason(const struct lambda__event *event, const struct lambda__effect *effect);
-/* All of the result's writes have their responses: gives it the record as one more. False: no memory. */
+/* All of the result's writes have their responses: gives it the record and its values as more, and deletes the values
+ * that are no longer needed. False: no memory. */
 bool lambda__refusals_record(struct lambda__event *event) SLUICE_MUST_CHECK;
 
 /* unsent.c */

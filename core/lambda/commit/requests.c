@@ -8,7 +8,6 @@
 #include "protocol/lambda/trigger_stamp.h"
 #include "protocol/lambda/window_origin.h"
 
-#define NAMED_BYTES_MIN (16U << 10) /* a shorter value is cheaper to copy than to compare and read again */
 /* An attempt gets the time that its bytes need at this rate, or a large commit would never finish on a slow disk. */
 #define SLOWEST_BYTES_PER_MS 2048U
 
@@ -98,7 +97,7 @@ static void set_origin(struct lambda__event *event)
 
 /* A deterministic lambda needs no commit, because each run sends the same writes under the same identities. Nor does an
  * event that is never run again, or a trigger, which is sent at most once. A patch may leave no entry that could hold
- * the outbox. */
+ * the outbox. A new leader must see each parked value in the outbox, or it could not delete that. */
 static enum lambda__commit_kind commit_kind_of(const struct lambda__event *event)
 {
     const struct lambda__outbox *outbox = &event->outbox;
@@ -110,7 +109,8 @@ static enum lambda__commit_kind commit_kind_of(const struct lambda__event *event
     if (stored == NULL || event->item.feed->generation == 0 ||
         (event->lambda->options.deterministic && outbox->kind != LAMBDA__PARKS && !event->replays))
         return LAMBDA__NO_COMMIT;
-    return outbox->first->trigger || outbox->first->codec != 0 ? LAMBDA__OWN_COMMIT : LAMBDA__FIRST_COMMITS;
+    return outbox->first->trigger || outbox->first->codec != 0 || outbox->first->source != NULL ? LAMBDA__OWN_COMMIT
+                                                                                                : LAMBDA__FIRST_COMMITS;
 }
 
 void lambda__result_identify(struct lambda__event *event)
@@ -186,8 +186,9 @@ static bool is_oldest(const struct lambda__event *event)
 
 static bool hands_on(const struct lambda__event *event, const struct lambda_write *write)
 {
-    return write->value_size >= NAMED_BYTES_MIN && write->value_size == event->value_size && event->value != NULL &&
-           event->version != 0 && !event->replays && !wire_key_internal(lambda__event_key(event), event->key_size) &&
+    return write->value_size >= LAMBDA__NAMED_BYTES_MIN && write->value_size == event->value_size &&
+           event->value != NULL && event->version != 0 && !event->replays &&
+           !wire_key_internal(lambda__event_key(event), event->key_size) &&
            (write->value == event->value || memcmp(write->value, event->value, write->value_size) == 0);
 }
 
@@ -303,7 +304,9 @@ struct lambda__request *lambda__write_request(struct lambda__event *event, struc
 {
     if (effect->purpose == LAMBDA__REFUSALS)
         return refusals_request(event, effect);
-    const uint64_t bytes = effect->source != NULL ? event->value_size : effect->value_size;
+    const uint64_t bytes = effect->source == NULL ? effect->value_size
+                           : event->replays       ? WIRE_VALUE_BYTES_MAX
+                                                  : event->value_size;
     struct run_request *request = request_init(event, &effect->request, RUN_REQUEST_WRITE, bytes);
     if (request == NULL)
         return NULL;
@@ -314,6 +317,10 @@ struct lambda__request *lambda__write_request(struct lambda__event *event, struc
     request->write.link = link;
     request->write.link.own_run = event->outbox.run;
     refer(event, &request->write);
+    if (effect->confirms) {
+        request->kind = RUN_REQUEST_REFUSE;
+        request->status = effect->status;
+    }
     return effect->request;
 }
 

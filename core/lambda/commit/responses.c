@@ -165,6 +165,9 @@ static void report_record(struct lambda__event *event, const struct lambda__effe
     if (effect->purpose == LAMBDA__REFUSALS && effect->status != SLUICE_OK)
         lambda__warn(slot, "%s has lost the refused writes of %s, because their record was refused too: %s", slot->name,
                      lambda__event_label(event).text, sluice_status_text(effect->status));
+    if (effect->purpose == LAMBDA__VALUE && !effect->remove && effect->status != SLUICE_OK)
+        lambda__warn(slot, "%s has lost the value of a refused write of %s: %s", slot->name,
+                     lambda__event_label(event).text, sluice_status_text(effect->status));
     if (effect->purpose != LAMBDA__PARK)
         return;
     event->lambda->trial.parked += !event->automatic;
@@ -195,6 +198,8 @@ void lambda__effect_report(struct lambda__event *event)
     struct lambda__effect *effect = event->outbox.first;
     event->outbox.first = effect->next;
     lambda__call_wrote(event, effect, effect->status);
+    if (effect->source != NULL && event->outbox.refused == NULL && lambda__effect_parked(effect))
+        event->outbox.refused = effect;
     if (effect->purpose != LAMBDA__EFFECT) {
         report_record(event, effect);
     } else if (effect->status != SLUICE_OK) {

@@ -84,7 +84,7 @@ static uint32_t link_shard(const struct lambda__event *event, const struct lambd
     const struct lambda__outbox *outbox = &event->outbox;
     const bool asks = (run_origin_asks(&outbox->origin) && !run_origin_only_dated(&outbox->origin)) ||
                       (effect->remove && outbox->backfill_to != 0);
-    return outbox->run == 0 || asks || effect->trigger || effect->source != NULL ||
+    return outbox->run == 0 || asks || effect->trigger || effect->confirms || effect->source != NULL ||
                    effect->value_size >= LINKED_BYTES_MAX
                ? 0
                : effect->shard;
@@ -327,15 +327,40 @@ static bool drop_events(struct lambda__line *line)
     return true;
 }
 
-/* The line has passed the event, so it starts again. A feed that stops does so only if nothing is under way. */
-static void record_refusals(struct lambda__line *line, struct lambda__event *event)
+/* Its first result has more to send, but the line has passed it. A feed that stops starts again only if nothing is
+ * under way. */
+static void start_again(struct lambda__line *line)
 {
     const bool is_quiet = !line->halted && line->in_flight == 0;
     line->halted = true;
-    if (!lambda__refusals_record(event))
-        event->outbox.failure = SLUICE_MEMORY;
-    else if (is_quiet)
+    if (is_quiet)
         rewind_line(line);
+}
+
+/* A refusal counts only once the ledgers have it, because another node may be sending the write too. */
+static void report_effects(struct lambda__line *line, struct lambda__event *event)
+{
+    struct lambda__outbox *outbox = &event->outbox;
+    while (outbox->first != NULL && outbox->first->progress == LAMBDA__DONE && outbox->commit == LAMBDA__DONE) {
+        struct lambda__effect *effect = outbox->first;
+        if (effect->confirms || outbox->map_stamp == 0 || !lambda__refusal_kept(event, effect)) {
+            lambda__effect_report(event);
+            continue;
+        }
+        effect->confirms = true;
+        effect->progress = LAMBDA__UNSENT;
+        start_again(line);
+    }
+}
+
+static void record_refusals(struct lambda__line *line, struct lambda__event *event)
+{
+    if (lambda__refusals_record(event)) {
+        start_again(line);
+        return;
+    }
+    event->outbox.failure = SLUICE_MEMORY;
+    line->halted = true;
 }
 
 /* False: the line is gone. */
@@ -343,9 +368,7 @@ static bool finish_first(struct lambda__line *line)
 {
     while (line->results > 0) {
         struct lambda__event *event = line->first;
-        while (event->outbox.first != NULL && event->outbox.first->progress == LAMBDA__DONE &&
-               event->outbox.commit == LAMBDA__DONE)
-            lambda__effect_report(event);
+        report_effects(line, event);
         if (event->outbox.first != NULL || event->outbox.commit != LAMBDA__DONE || event->state != LAMBDA__SENDING)
             break;
         if (event->outbox.refused != NULL) {

@@ -14,6 +14,7 @@ enum lambda__purpose {
     LAMBDA__PARK,     /* it is parked */
     LAMBDA__SETTLED,  /* what was parked is handled: the record goes */
     LAMBDA__REFUSALS, /* the record of its refused writes, see commit/refusals.c */
+    LAMBDA__VALUE,    /* a large value of such a write is stored, or goes */
     LAMBDA__STATE,    /* no effect: a name of the lambda's state that the run has used, see state.c */
 };
 
@@ -49,6 +50,7 @@ struct lambda__effect {
         struct { /* of a write */
             enum lambda__progress progress;
             enum sluice_status status;       /* once it is DONE */
+            bool confirms;                   /* its request now makes the refusal in `status` final */
             uint64_t made;                   /* as in struct lambda_write */
             struct lambda__request *request; /* NULL until it is sent */
             const char *source;              /* with `source_version`, as in struct lambda_write */
@@ -105,7 +107,7 @@ struct lambda__outbox {
     uint64_t map_stamp;              /* likewise; see struct run_feed */
     uint64_t backfill_to;            /* as in struct lambda_write */
     uint64_t builds_since;           /* likewise */
-    struct lambda__effect *refused;  /* the first write before `first` that awaits the record of refusals, or NULL */
+    struct lambda__effect *refused;  /* the first write before `first` that needs a record or leaves a value, or NULL */
 };
 
 /* --- Events --- */
@@ -158,6 +160,7 @@ struct lambda__event {
     bool lost;       /* its value is corrupt on all replicas: it has none, and no handler gets it */
     bool superseded; /* by a newer event of its key: it has no value, and does not run */
     bool replays;    /* asks that a parked event be handled again; its value is the record */
+    bool resends;    /* that record has writes, which are sent in place of a run */
     bool automatic;  /* a node has asked for that, and not a user: it gets one attempt */
     bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */
     bool reread;     /* it was deferred */

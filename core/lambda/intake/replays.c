@@ -53,6 +53,7 @@ struct lambda__event *lambda__replay_create(struct lambda_feed *feed, struct lam
     struct lambda__event *event = lambda__event_create(feed, lambda, &named, origin);
     if (event != NULL) {
         event->replays = true;
+        event->resends = json_object_get(record, PARKED_OUTBOX) != NULL;
         event->automatic = parked_is_automatic(record);
         take_origin(event, record);
     }

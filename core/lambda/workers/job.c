@@ -202,7 +202,7 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     const struct lambda__event *event = run->event;
     struct lambda *lambda = event->lambda;
     struct lambda__process *process = NULL;
-    if (lambda->isolated && !event->lost && (process = process_take(host, run, context)) == NULL)
+    if (lambda->isolated && !event->lost && !event->resends && (process = process_take(host, run, context)) == NULL)
         return atomic_load(&run->feed->stopped) ? OUTCOME_DISCARD : OUTCOME_NOWHERE;
     struct lambda__evidence evidence;
     context->evidence = &evidence;

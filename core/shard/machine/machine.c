@@ -337,6 +337,8 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
             return status;
     } else if (command->kind == WIRE_COMMAND_FORGET) {
         return ledger__forget(self, entry, command, &facts->runs);
+    } else if (command->kind == WIRE_COMMAND_COMMIT) {
+        runs__take_refusal(command, outcome);
     } else if (!of_run) {
         enum sluice_status status = apply_prefix(self, command, facts, outcome);
         if (status != SLUICE_OK)

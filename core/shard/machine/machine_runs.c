@@ -465,6 +465,15 @@ static enum sluice_status cover(struct runs *self, const struct wire_command *co
                       (struct slice){feed->fact, sizeof(*feed->fact) + feed->target_count * sizeof(uint32_t)});
 }
 
+void runs__take_refusal(const struct wire_command *command, struct machine_outcome *outcome)
+{
+    if ((wire_run_of(command)->flags & WIRE_RUN_REFUSES) == 0)
+        return;
+    const uint64_t status = wire_operation_first(command).operation->if_version;
+    const bool is_known = status <= UINT8_MAX && run_write_refused((enum sluice_status)status);
+    (void)refuse(outcome, is_known ? (enum sluice_status)status : SLUICE_INVALID, "the write was refused");
+}
+
 enum sluice_status runs__apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
                                struct runs_facts *facts)
 {

@@ -36,6 +36,8 @@ enum sluice_status runs__facts_add(struct runs_facts *facts, uint8_t kind, struc
 /* May the command be applied? If not, `outcome` says why. */
 enum sluice_status runs__admit(struct machine *self, const struct wire_command *command,
                                struct machine_outcome *outcome) SLUICE_MUST_CHECK;
+/* Gives an admitted WIRE_COMMAND_COMMIT the refusal that it carries, if any. */
+void runs__take_refusal(const struct wire_command *command, struct machine_outcome *outcome);
 /* Follows a command that was admitted and has got its final answer. */
 enum sluice_status runs__apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
                                struct runs_facts *facts) SLUICE_MUST_CHECK;

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "core/lambda/commit/commit__.h"
 #include "protocol/lambda/batches.h"
@@ -190,10 +189,7 @@ static struct lambda__effect *effect_of(struct lambda__outbox *outbox, const cha
 /* The client refuses so long a content type. */
 static void add_refused(struct lambda__outbox *out, const char *fields, bool first)
 {
-    char value[sizeof(((struct sim_effect *)0)->value) + 24];
-    const uint64_t ends_ns = sim.now + random_below(&sim.random, NS_PER_S);
-    (void)snprintf(value, sizeof(value), "%s @%020llu", fields, (unsigned long long)ends_ns);
-    struct lambda__effect *effect = effect_of(out, RUN_REFUSED_KEY, value);
+    struct lambda__effect *effect = effect_of(out, RUN_REFUSED_KEY, fields);
     char type[WIRE_CONTENT_TYPE_BYTES_MAX + 1];
     memset(type, 'x', sizeof(type));
     effect->content_type = lambda__arena_text(&out->arena, type, sizeof(type));
@@ -207,19 +203,12 @@ static void add_refused(struct lambda__outbox *out, const char *fields, bool fir
     }
 }
 
-/* It does not end for a deposed leader, whose late write is not covered by the guarantee. */
-void sim_run_end_refusal(struct run_request *request, const struct lambda_feed *feed)
+/* Each attempt has its own luck, as if an admin kept changing the pool, and the nodes learnt of that at any time. */
+void sim_run_end_refusal(struct run_request *request)
 {
-    struct lambda_write *write = &request->write;
-    char ends_ns[21] = "";
-    if (request->kind != RUN_REQUEST_WRITE || write->content_type_size <= WIRE_CONTENT_TYPE_BYTES_MAX)
-        return;
-    ASSERT(feed->shard < sizeof(sim_delivery.senders) / sizeof(*sim_delivery.senders));
-    uint64_t *newest = &sim_delivery.senders[feed->shard];
-    *newest = MAX(*newest, feed->generation);
-    memcpy(ends_ns, (const char *)write->value + write->value_size - 20, 20);
-    if (feed->generation == *newest && sim.now >= strtoull(ends_ns, nullptr, 10))
-        write->content_type_size = 0;
+    if (request->kind == RUN_REQUEST_WRITE && request->write.content_type_size > WIRE_CONTENT_TYPE_BYTES_MAX &&
+        one_in(3))
+        request->write.content_type_size = 0;
 }
 
 void sim_run_outbox(const struct sim_run *run, struct lambda__outbox *out)

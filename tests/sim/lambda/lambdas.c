@@ -103,8 +103,7 @@ static void send_requests(struct sim_node *node, struct run_request *request)
         if (event != NULL && event->outbox.round > event->item.feed->slot->outputs.recorded)
             sim_fail("a result of event %llu is sent before its round is recorded",
                      (unsigned long long)event->revision);
-        if (event != NULL)
-            sim_run_end_refusal(request, event->item.feed);
+        sim_run_end_refusal(request);
         sim.user = &self->user;
         if (self->user.client == NULL)
             responded(request, &(struct sluice_answer){.status = SLUICE_CLOSED});

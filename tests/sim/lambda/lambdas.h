@@ -48,10 +48,9 @@ struct sim_delivery {
     struct map_background backfill; /* `started_ns` 0: there is none. If it is split, it holds live results back */
     bool tracked;                   /* its join also waits for inputs, which advance now and then */
     bool records;                   /* its results wait for rounds, as if the cluster map never listed its outputs */
-    bool refuses;         /* some runs have a write that is refused, once the cluster's level lets them park it */
-    bool may_refuse;      /* it has reached that level */
-    uint64_t senders[64]; /* by group: the highest generation that has sent such a write */
-    bool misled;          /* some hints name the wrong shard */
+    bool refuses;    /* some runs have a write that is refused, once the cluster's level lets them park it */
+    bool may_refuse; /* it has reached that level */
+    bool misled;     /* some hints name the wrong shard */
 };
 extern struct sim_delivery sim_delivery;
 extern bool sim_delivers;   /* --delivery: every seed has a lambda */
@@ -136,12 +135,12 @@ size_t sim_run_extra_key(uint32_t number, char out[16]);
 enum { RUN_REVISION, RUN_OPERATION, RUN_STREAM, RUN_ID, RUN_INDEX, RUN_COUNT, RUN_COUNTER, RUN_KEY, RUN_FIELDS };
 #define RUN_PARKED      UINT32_MAX
 #define RUN_REFUSED     (UINT64_C(1) << 32) /* in the ID of a run with a refused write */
-#define RUN_REFUSED_KEY "outrefused"        /* its value is that of the run's first effect, and when the refusal ends */
+#define RUN_REFUSED_KEY "outrefused"        /* its value is that of the run's first effect */
 /* The worker has got a job other than LAMBDA__JOB_ASK. The second ends it, and fills in its outcome. */
 void sim_run_begin(struct sim_worker *worker);
 void sim_run_end(struct sim_worker *worker, struct lambda__outbox *outbox);
-/* Before a request leaves: lets a refused write through if its refusal has ended. */
-void sim_run_end_refusal(struct run_request *request, const struct lambda_feed *feed);
+/* Before a request leaves: lets a refused write through now and then. */
+void sim_run_end_refusal(struct run_request *request);
 void sim_run_outbox(const struct sim_run *run, struct lambda__outbox *out);
 
 /* dispatch.c */

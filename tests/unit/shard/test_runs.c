@@ -221,6 +221,28 @@ Test(runs, the_commit_of_refusals_replaces_the_outbox_of_its_event_alone)
     cr_assert(commits[2].event == run_event(7, 0) && commits[2].outbox == REFUSALS_REPLACED);
 }
 
+static enum sluice_status log_refusal(uint64_t revision, uint64_t status)
+{
+    struct buf *body = command_of(
+        (struct asked){.kind = WIRE_COMMAND_COMMIT, .revision = revision, .number = status, .stamp = 1, .plain = true});
+    ((struct wire_run *)(void *)(body->data + sizeof(struct wire_command)))->flags |= WIRE_RUN_REFUSES;
+    return apply_body(body).status;
+}
+
+Test(runs, an_effect_is_either_applied_or_refused_for_good)
+{
+    struct asked effect = {.kind = WIRE_COMMAND_WRITE, .revision = 6, .stamp = 1, .plain = true};
+    cr_assert_eq(log_refusal(6, REFUSAL_NONE), REFUSAL_NONE);
+    cr_assert_eq(apply(effect), SLUICE_OK);
+    cr_assert_eq(log_refusal(6, SLUICE_FORBIDDEN), SLUICE_OK);
+    cr_assert_eq(log_refusal(7, SLUICE_FORBIDDEN), SLUICE_FORBIDDEN);
+    reload();
+    effect.revision = 7;
+    cr_assert_eq(apply(effect), SLUICE_FORBIDDEN);
+    cr_assert_eq(log_refusal(7, REFUSAL_NONE), SLUICE_FORBIDDEN);
+    cr_assert_eq(log_refusal(8, SLUICE_OK), SLUICE_INVALID, "no command can pass for the effect");
+}
+
 Test(runs, an_unsent_outbox_outlives_the_answer_to_its_commit)
 {
     struct wire_commit commits[4];

@@ -5,7 +5,7 @@ import time
 import pytest
 import sluice
 from delivery_kit import pool, put, status, wait_status
-from harness import Cluster
+from harness import Cluster, Empty
 from lambda_upload import install_lambda
 from waiting import wait_for
 
@@ -163,3 +163,70 @@ def test_retries_outlast_a_restart_and_the_loss_of_a_node():
         wait_value(cluster, "hook/count", b"x" * 6)
         parked(cluster, "hook", 0)
         assert [versions(cluster, f"hook/out/{number}") for number in range(6)] == [1] * 6
+
+
+def parked_values(cluster):
+    return cluster.http().call("GET", "/v1/objects?prefix=_sluice/state/%2Brefused.&limit=10000").json["objects"]
+
+
+def test_large_refused_values_go_with_their_writes_or_with_a_skip(cluster):
+    for prefix in "big/x", "big/y":
+        pool(cluster, prefix, kind="trigger")
+    install(cluster, "big")
+    event = b"context.put('~x/a', bytes(range(256)) * 100, 'image/png'); context.put('~y/a', event.value) #" + b"." * 20000
+    put(cluster, "big/in/a", event)
+    assert parked(cluster, "big")[0]["refused_writes"] == len(parked_values(cluster)) == 2
+    cluster.cli("pool", "rm", "big/x")
+    cluster.cli("lambda", "replay", "big")
+    wait_status(cluster, "big", lambda now: [each["refused_writes"] for each in now["parked_events"]] == [1])
+    assert cluster.http().get("big/x/a").body == bytes(range(256)) * 100 and versions(cluster, "big/x/a") == 1
+    assert sluice.Client(cluster.url).head("big/x/a").content_type == "image/png"
+    assert [each["size"] for each in parked_values(cluster)] == [len(event)]
+    cluster.cli("lambda", "skip", "big", "big/in/a")
+    wait_for(lambda: not parked_values(cluster), 60, "the skipped write's value stays")
+
+
+def refuse_all(cluster, name, count, size):
+    pool(cluster, f"{name}/out", kind="trigger")
+    install(cluster, name, deadline_ms=60000)
+    put(cluster, f"{name}/in/a", f"for n in range({count}): context.put(f'~out/{{n}}', bytes([n % 256]) * {size})".encode())
+    assert [(each["refused_writes"], each["retry"]) for each in parked(cluster, name)] == [(count, "automatic")]
+
+
+def accept_all(cluster, name, count, size):
+    cluster.cli("pool", "rm", f"{name}/out")
+    cluster.cli("lambda", "replay", name)
+    client = cluster.http()
+    wait_for(lambda: client.call("HEAD", f"/v1/objects/{name}/out/{count - 1}").status == 200, 120, "the writes are not applied")
+    assert all(client.get(f"{name}/out/{n}").body == bytes([n % 256]) * size for n in range(count))
+    wait_for(lambda: not parked_values(cluster), 60, "the values stay")
+    parked(cluster, name, 0)
+
+
+@pytest.mark.deep
+def test_all_that_a_run_can_write_is_kept():
+    with Cluster(nodes=1) as cluster:
+        refuse_all(cluster, "all", 1, 63 << 20)
+        accept_all(cluster, "all", 1, 63 << 20)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("count, size", [(1, 63 << 20), (1024, 60000), (1024, 4000)])
+def test_a_backup_has_the_values_of_refused_writes(tmp_path, count, size):
+    with Empty(nodes=1) as source, Empty(nodes=1) as target:
+        refuse_all(source, "all", count, size)
+        source.cli("backup", tmp_path / "b")
+        target.cli("restore", tmp_path / "b")
+        accept_all(target, "all", count, size)
+
+
+@pytest.mark.long
+def test_refused_values_outlast_their_node_and_their_lambda():
+    with Cluster(nodes=3) as cluster:
+        refuse_all(cluster, "all", 20, 100000)
+        cluster.cli("lambda", "rm", "all")
+        install(cluster, "all", placement="auto")
+        leader = cluster.nodes[cluster.leader_of("all/in/a")]
+        leader.kill()
+        leader.start()
+        accept_all(cluster, "all", 20, 100000)
