@@ -118,9 +118,12 @@ def test_batched_stages_give_each_frame_one_answer(tmp_path, language, manifest)
         install_lambda(cluster, "detect", DETECT, batch=4, batch_ms=20)
         install_lambda(cluster, "classify", IN_BATCHES, batch=8, batch_ms=20, config={"counts": language == "py"})
         install(cluster, tmp_path, language, ANSWER, "results", batch=2, **manifest)
+        disable(cluster, "detect")  # a backlog makes batches however slowly the frames arrive
         frames = play(cluster, map(herd, range(14)))
+        act(cluster, "detect", "enable")
         expect(cluster, "answer", reference(cluster, frames))
-        assert status(cluster, "detect")["runs"] < 14 and status(cluster, "classify")["runs"] < 42
+        classify = status(cluster, "classify")  # its batches share a counter, so any number of them may run again
+        assert status(cluster, "detect")["runs"] < 14 and classify["runs"] - classify["conflicts"] < 42
 
 
 @pytest.mark.deep
