@@ -1,6 +1,7 @@
 /* Tells the resource cache and the recent gets, from this node's replicas, how long their versions have stayed the
  * newest. */
 #include "core/lambda/resources/resources.h"
+#include "core/versions/readings/backdated.h"
 #include "node/lambda/lambda_env.h"
 
 static void extend(void *arg, const char *key, size_t key_size, uint64_t time, struct resource_span *span)
@@ -15,7 +16,8 @@ static void extend(void *arg, const char *key, size_t key_size, uint64_t time, s
         struct version latest;
         if (versions_latest(host_group_versions(node->host, span->shard), name, false, &latest) != SLUICE_OK)
             return;
-        span->version = (latest.flags & VERSION_TOMBSTONE) != 0 ? 0 : latest.version;
+        /* Behind a backdated version, only a request finds the current one. */
+        span->version = (latest.flags & VERSION_TOMBSTONE) != 0 || version_is_backdated(&latest) ? 0 : latest.version;
         span->time = latest.time;
         span->size = large_value_size(latest.content_type, latest.content_type_size, latest.value_size);
         span->checked = closed.applied_time;

@@ -2,8 +2,10 @@
 
 import json
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import sluice
 from harness import Cluster
 from resources_kit import HANDLER, ISOLATIONS, PATIENCE_S, RESOURCE, Lambda, compile_probe, log_until, put, settles
 
@@ -50,6 +52,25 @@ def test_a_put_swaps_the_model_at_its_timestamp_and_each_version_is_loaded_once(
     assert probe.counts("loads") == (len(instances),) and probe.status()["failures"] == 0
     metrics = probe.client.call("GET", "/metrics").body.decode()
     assert f'sluice_lambda_resource_loads_total{{lambda="{probe.name}",node="1"}} {len(instances)}\n' in metrics
+
+
+def test_no_run_gets_a_backdated_model(cluster):
+    """Events arrive between each import and its restatement of the current value."""
+    probe = Lambda(cluster, "inprocess")
+    model = probe.put_model("current")
+    assert probe.get()["text"] == "current"
+
+    def import_old_models():
+        with sluice.Client(cluster.url) as client:
+            for minute in range(40):
+                client.put_many([(model, "old", f"2025-05-01T00:{minute:02}:00Z")])
+
+    with ThreadPoolExecutor() as pool:
+        imports, sent = pool.submit(import_old_models), [probe.send()]
+        while not imports.done():
+            sent.append(probe.send())
+        imports.result()
+    assert {probe.result(number)[0]["text"] for number in sent} == {"current"}
 
 
 @pytest.mark.deep
