@@ -19,6 +19,19 @@ static uint32_t header_crc(const struct backup_block *block)
     return crc32c(block, offsetof(struct backup_block, crc));
 }
 
+static bool has_kind(unsigned version, unsigned kind)
+{
+    if (version == BACKUP_VERSION_IMAGE)
+        return kind == BACKUP_BEGIN || kind == BACKUP_MARK || kind == BACKUP_END || kind == BACKUP_MAP ||
+               kind == BACKUP_SHARD;
+    unsigned kind_max = version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
+                        : version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
+                        : version < BACKUP_VERSION_NOTES  ? BACKUP_CHUNK
+                        : version < BACKUP_VERSION_KEYS   ? BACKUP_NOTE
+                                                          : BACKUP_KEYS;
+    return kind >= BACKUP_BEGIN && kind <= kind_max;
+}
+
 enum sluice_status backup_block_read(struct backup_reader *self, const void *data, struct backup_block *out,
                                      const char **why)
 {
@@ -29,14 +42,9 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
                       why);
     if (out->crc != header_crc(out))
         return refuse(SLUICE_CORRUPT, "the header of a block is corrupt", why);
-    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_KEYS)
+    if (out->version < BACKUP_VERSION || out->version > BACKUP_VERSION_IMAGE)
         return refuse(SLUICE_VERSION, "the backup has a newer format; use a newer release of sluice", why);
-    unsigned kind_max = out->version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
-                        : out->version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
-                        : out->version < BACKUP_VERSION_NOTES  ? BACKUP_CHUNK
-                        : out->version < BACKUP_VERSION_KEYS   ? BACKUP_NOTE
-                                                               : BACKUP_KEYS;
-    if (out->kind < BACKUP_BEGIN || out->kind > kind_max || memcmp(out->reserved, none, sizeof(none)) != 0 ||
+    if (!has_kind(out->version, out->kind) || memcmp(out->reserved, none, sizeof(none)) != 0 ||
         out->body_size > BACKUP_BODY_BYTES_MAX)
         return refuse(SLUICE_CORRUPT, "a block has an invalid kind or size", why);
     if (!self->open)
@@ -45,7 +53,7 @@ enum sluice_status backup_block_read(struct backup_reader *self, const void *dat
                    : refuse(SLUICE_CORRUPT, "the backup does not begin with its first block", why);
     if (out->kind == BACKUP_BEGIN)
         return refuse(SLUICE_CORRUPT, "another backup begins before this one has ended", why);
-    if (memcmp(out->id, self->id, sizeof(self->id)) != 0)
+    if (memcmp(out->id, self->id, sizeof(self->id)) != 0 || self->image != (out->version == BACKUP_VERSION_IMAGE))
         return refuse(SLUICE_CORRUPT, "a block belongs to another backup", why);
     if (out->number != self->next)
         return refuse(SLUICE_CORRUPT, "a block is missing, duplicated or out of order", why);
@@ -133,7 +141,7 @@ enum sluice_status backup_body_read(struct backup_reader *self, const struct bac
         enum sluice_status status = check_records(block, body, why);
         if (status != SLUICE_OK)
             return status;
-    } else if (block->count != 0) {
+    } else if (block->count != 0 && block->kind != BACKUP_SHARD) {
         return refuse(SLUICE_CORRUPT, "a block that cannot have records has a record count", why);
     }
     if (block->kind == BACKUP_BEGIN)
@@ -142,6 +150,7 @@ enum sluice_status backup_body_read(struct backup_reader *self, const struct bac
     self->next = block->number + 1;
     self->records += block->count;
     self->open = block->kind != BACKUP_END;
+    self->image = block->version == BACKUP_VERSION_IMAGE;
     return SLUICE_OK;
 }
 
@@ -210,11 +219,11 @@ static uint16_t version_of(enum backup_kind kind, const void *body, size_t size)
                                           : BACKUP_VERSION;
 }
 
-struct backup_block backup_block_make(enum backup_kind kind, const uint8_t id[BACKUP_ID_BYTES], uint64_t number,
-                                      const void *body, size_t size, uint32_t count)
+static struct backup_block make(uint16_t version, enum backup_kind kind, const uint8_t id[BACKUP_ID_BYTES],
+                                uint64_t number, const void *body, size_t size, uint32_t count)
 {
     struct backup_block block = {.magic = BACKUP_MAGIC,
-                                 .version = version_of(kind, body, size),
+                                 .version = version,
                                  .kind = (uint16_t)kind,
                                  .number = number,
                                  .body_size = (uint32_t)size,
@@ -223,6 +232,18 @@ struct backup_block backup_block_make(enum backup_kind kind, const uint8_t id[BA
     memcpy(block.id, id, sizeof(block.id));
     block.crc = header_crc(&block);
     return block;
+}
+
+struct backup_block backup_block_make(enum backup_kind kind, const uint8_t id[BACKUP_ID_BYTES], uint64_t number,
+                                      const void *body, size_t size, uint32_t count)
+{
+    return make(version_of(kind, body, size), kind, id, number, body, size, count);
+}
+
+struct backup_block backup_image_block_make(enum backup_kind kind, const uint8_t id[BACKUP_ID_BYTES], uint64_t number,
+                                            const void *body, size_t size, uint32_t count)
+{
+    return make(BACKUP_VERSION_IMAGE, kind, id, number, body, size, count);
 }
 
 void backup_id_text(const uint8_t id[BACKUP_ID_BYTES], char out[BACKUP_ID_TEXT_BYTES])

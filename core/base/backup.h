@@ -17,14 +17,15 @@
 
 #define BACKUP_MAGIC           0x4b424c53u /* "SLBK" */
 #define BACKUP_VERSION         1u
-#define BACKUP_VERSION_TRACES  2u /* of a block with a TRACED record, so that earlier releases say that they can't */
-#define BACKUP_VERSION_LAMBDAS 3u /* of a LAMBDAS block, for the same reason */
-#define BACKUP_VERSION_CHUNKS  4u /* of a CHUNK block, for the same reason */
-#define BACKUP_VERSION_LABELS  5u /* of a block with a LABELED record, for the same reason */
-#define BACKUP_VERSION_NOTES   6u /* of a NOTE block, for the same reason */
-#define BACKUP_VERSION_SITE    7u /* of a block with a HELD or DELAYED record, for the same reason */
-#define BACKUP_VERSION_ORIGINS 8u /* of a block with a TAGGED record, for the same reason */
-#define BACKUP_VERSION_KEYS    9u /* of a KEYS block, for the same reason */
+#define BACKUP_VERSION_TRACES  2u  /* of a block with a TRACED record, so that earlier releases say that they can't */
+#define BACKUP_VERSION_LAMBDAS 3u  /* of a LAMBDAS block, for the same reason */
+#define BACKUP_VERSION_CHUNKS  4u  /* of a CHUNK block, for the same reason */
+#define BACKUP_VERSION_LABELS  5u  /* of a block with a LABELED record, for the same reason */
+#define BACKUP_VERSION_NOTES   6u  /* of a NOTE block, for the same reason */
+#define BACKUP_VERSION_SITE    7u  /* of a block with a HELD or DELAYED record, for the same reason */
+#define BACKUP_VERSION_ORIGINS 8u  /* of a block with a TAGGED record, for the same reason */
+#define BACKUP_VERSION_KEYS    9u  /* of a KEYS block, for the same reason */
+#define BACKUP_VERSION_IMAGE   10u /* of all blocks of an image: see protocol/backup/image.h */
 #define BACKUP_ID_BYTES        16u
 #define BACKUP_BODY_BYTES_MAX  (96u << 20) /* a page of versions with the largest value behind it */
 
@@ -42,6 +43,9 @@ enum backup_kind {
     BACKUP_CHUNK = 6,
     BACKUP_NOTE = 7, /* body: a JSON document that says what the following blocks lack, see docs/design/formats.md */
     BACKUP_KEYS = 8, /* body: a JSON document with the keys that remain after a gap, see docs/design/formats.md */
+    /* An image has only these two besides BEGIN, MARK and END. */
+    BACKUP_MAP = 9,    /* body: a JSON document with the cluster map */
+    BACKUP_SHARD = 10, /* body: a part of a shard; `count` is the number of users' versions that it completes */
 };
 
 struct backup_block {
@@ -85,6 +89,7 @@ struct backup_reader {
     uint64_t next;    /* number of the next block */
     uint64_t records; /* so far */
     bool open;        /* between BEGIN and END */
+    bool image;       /* the backup is an image */
 };
 
 /* Checks a header and that it follows what the reader has seen. INVALID: it is no backup; VERSION; CORRUPT; `why` is a
@@ -113,6 +118,10 @@ enum sluice_status backup_record_append(struct bytes *body, const struct backup_
 /* The header of a finished body. */
 struct backup_block backup_block_make(enum backup_kind kind, const uint8_t id[BACKUP_ID_BYTES], uint64_t number,
                                       const void *body, size_t size, uint32_t count);
+
+/* The same for a block of an image. */
+struct backup_block backup_image_block_make(enum backup_kind kind, const uint8_t id[BACKUP_ID_BYTES], uint64_t number,
+                                            const void *body, size_t size, uint32_t count);
 
 #define BACKUP_ID_TEXT_BYTES (2 * BACKUP_ID_BYTES + 1)
 void backup_id_text(const uint8_t id[BACKUP_ID_BYTES], char out[BACKUP_ID_TEXT_BYTES]);

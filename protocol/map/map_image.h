@@ -1,0 +1,48 @@
+/* The restore of an image, as the cluster map records it. See docs/design/images.md. */
+#ifndef SLUICE_MAP_IMAGE_H
+#define SLUICE_MAP_IMAGE_H
+
+#include <stdint.h>
+
+#define MAP_IMAGE_LEVEL     8U
+#define MAP_IMAGE_SPANS_MAX 128U
+
+enum map_image_phase {
+    MAP_IMAGE_NONE,    /* no restore is running */
+    MAP_IMAGE_CLOSED,  /* the store refuses its clients, but still has its own shards */
+    MAP_IMAGE_LOADING, /* the map has the image's shards, which no node opens; each one's founder gets its data */
+    MAP_IMAGE_COPYING, /* the founders fill the other replicas */
+    MAP_IMAGE_PAUSED,  /* the store serves reads and admins, but no lambda runs and nothing ages */
+};
+
+/* What a restore can leave out of the image's map. */
+enum map_image_part {
+    MAP_IMAGE_LAMBDAS = 1, /* with graphs and signing keys */
+    MAP_IMAGE_HOLDS = 2,
+    MAP_IMAGE_MIRRORS = 4,
+    MAP_IMAGE_SELECTORS = 8,
+};
+
+/* All zero: the store was never restored from an image. */
+struct map_image {
+    enum map_image_phase phase;
+    uint32_t omitted;     /* enum map_image_part */
+    bool interrupted;     /* a node has restarted, so the restore must begin again */
+    uint64_t since;       /* the epoch of the map that discarded the former shards */
+    uint64_t at_ns;       /* the image's time */
+    uint64_t resumed_ns;  /* when the restored store began to run; the time in between is downtime. 0: not yet */
+    uint64_t recoveries;  /* by how much the original's generation was ahead of this cluster's */
+    uint64_t versions_ns; /* when the original was last restored from versions, or recovered by force; 0: never */
+    uint32_t span_count;
+    struct {
+        uint64_t from, to;
+    } spans[MAP_IMAGE_SPANS_MAX]; /* the original's timeline up to `at_ns`; see core/clock/timeline.h */
+};
+
+/* Whether the store refuses its clients because of a restore. */
+static inline bool map_image_closes(const struct map_image *self)
+{
+    return self->phase != MAP_IMAGE_NONE && self->phase != MAP_IMAGE_PAUSED;
+}
+
+#endif
