@@ -70,7 +70,10 @@ static bool lacks_inputs(const struct backup_lambdas *backup, const struct timer
 static void list_omitted(struct restore_site *site, const struct backup_lambdas *backup, const struct timer *timer)
 {
     const json_t *owner = owner_of(backup_lambdas_list(backup, "lambdas"), timer);
-    const bool has_windows = backup_lambdas_list(backup, "holds") != NULL; /* both come with site=true */
+    /* In 0.6.0 and 0.7.0, the history of open windows came with the holds. */
+    const bool has_windows = json_is_false(backup_lambdas_list(backup, "work_in_progress"))
+                                 ? strcmp(backup_text(backup->begin, "kind"), "cut") != 0
+                                 : backup_lambdas_list(backup, "holds") != NULL;
     if (owner != NULL && lacks_inputs(backup, timer))
         restore_site_omit(site, "the unfinished fan-ins of the lambda %s", backup_text(owner, "name"));
     else if (owner != NULL && timer_view_is(&timer->view, "window") && !has_windows &&

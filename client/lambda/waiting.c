@@ -1,5 +1,6 @@
 #include "client/lambda/waiting.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -8,28 +9,6 @@
 #include "client/lambda/runs/runs__.h"
 #include "client/objects/objects__.h"
 #include "protocol/lambda/restored.h"
-
-void sluice__waiting_ask(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, json_t *request,
-                         sluice_done done, void *arg)
-{
-    json_auto_t *taken = request;
-    struct single_job *self = job__single(client, call, done, arg);
-    if (self == NULL)
-        return;
-    char *text = json_dumps(taken, JSON_COMPACT);
-    self->owned = (void *)text;
-    if (text == NULL) {
-        job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
-        return;
-    }
-    job__ask(&self->job, &self->ask, (enum wire_type)WIRE_WAITING, job__pass_reply);
-    self->ask.target = ASK_SHARD;
-    self->ask.shard = shard;
-    self->ask.flags |= WIRE_FLAG_ADMIN;
-    self->ask.body = text;
-    self->ask.body_size = strlen(text);
-    ask__start(&self->ask);
-}
 
 struct resume_job {
     struct job job;

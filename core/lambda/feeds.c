@@ -46,14 +46,6 @@ void lambda_feed_serve(struct lambda_feed *feed, struct lambda *lambda, struct l
     lambda__schedule_follow(feed);
 }
 
-uint64_t lambda_feed_finished(struct lambda_feed *feed)
-{
-    pthread_mutex_lock(&feed->host->lock);
-    const uint64_t revision = lambda__feed_cursor(feed);
-    pthread_mutex_unlock(&feed->host->lock);
-    return revision;
-}
-
 void lambda_feed_backfill(struct lambda_feed *feed, const struct lambda_backfill *backfill)
 {
     feed->backfill = *backfill;

@@ -435,8 +435,6 @@ void lambda_feed_passed(struct lambda_feed *feed, uint64_t revision);
 uint64_t lambda_feed_durable(const struct lambda_feed *feed);
 /* The same, and asks that the cursor follow what is done by now. */
 uint64_t lambda_feed_settled(struct lambda_feed *feed);
-/* Where the cursor would move to now. It takes the host's lock. */
-uint64_t lambda_feed_finished(struct lambda_feed *feed);
 /* The lowest revision that the feed has parked since the last call, or 0. It is known before the cursor passes it. */
 uint64_t lambda_feed_take_parked(struct lambda_feed *feed);
 /* Does a quota or a full disk refuse its results? Any thread. */

@@ -6,7 +6,6 @@
 #include "core/shard/machine/machine_runs.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/retention/pins.h"
-#include "core/shard/retention/waiting.h"
 #include "core/shard/write/lateness.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
@@ -114,9 +113,6 @@ static void dispatch(struct host *self, void *link, const struct wire_header *he
         break;
     case WIRE_OUTBOX:
         serve_outbox(replica, link, header, body);
-        break;
-    case WIRE_WAITING:
-        waiting__serve(replica, link, header, body);
         break;
     case WIRE_PINS:
         pins__serve(replica, link, header);

@@ -353,8 +353,6 @@ struct host_feed_options {
     /* Up to which revision all is done for good, whoever leads next. `ask`: it should become more, since history is
      * to go that comes after it. NULL: what was offered is done. */
     uint64_t (*settled)(void *arg, bool ask);
-    /* Up to which revision all is done, though the cursor may not say so yet. May be NULL. */
-    uint64_t (*finished)(void *arg);
     /* The revision of its oldest parked event; those before `from` need not count. UINT64_MAX: there is none; 0: that
      * is not known yet. May be NULL. */
     uint64_t (*parked)(void *arg, uint64_t from);

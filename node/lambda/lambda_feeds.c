@@ -122,12 +122,6 @@ static uint64_t feed_settled(void *arg, bool ask)
     return ask ? lambda_feed_settled(feed->sink) : lambda_feed_durable(feed->sink);
 }
 
-static uint64_t feed_finished(void *arg)
-{
-    const struct node__feed *feed = arg;
-    return lambda_feed_finished(feed->sink);
-}
-
 static bool feed_restored_windows(void *arg)
 {
     const struct node__feed *feed = arg;
@@ -345,7 +339,6 @@ static void feed_make(struct node__lambdas *self, struct lambda *lambda, uint32_
         /* The log of a trigger pool has nothing for lambdas, and nothing in it waits for them. */
         .passed = feed->triggers ? NULL : feed_passed,
         .settled = feed->triggers ? NULL : feed_settled,
-        .finished = feed->triggers ? NULL : feed_finished,
         .parked = feed->triggers || is_internal_shard(node, group) ? NULL : lambda_parked__oldest,
         .parked_reads = lambda_parked__reads,
         .restored_windows = feed_restored_windows,

@@ -1,10 +1,7 @@
 #include "protocol/lambda/checkpoint.h"
 
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-
-#include "protocol/text/hex.h"
 
 struct run_checkpoint run_checkpoint_read(const void *data, size_t size)
 {
@@ -15,17 +12,6 @@ struct run_checkpoint run_checkpoint_read(const void *data, size_t size)
     self.lags = (const void *)((const uint8_t *)data + sizeof(self.revision));
     self.lag_count = (size - sizeof(self.revision)) / sizeof(*self.lags);
     return self;
-}
-
-void *run_checkpoint_from_hex(const char *text, size_t *size)
-{
-    *size = text == NULL ? 0 : strlen(text) / 2;
-    uint8_t *data = malloc(*size + 1);
-    if (data != NULL && hex_read(text, data, *size))
-        return data;
-    free(data);
-    *size = 0;
-    return NULL;
 }
 
 uint64_t run_checkpoint_unfinished(struct run_checkpoint self, uint32_t first_hash, uint32_t last_hash)

@@ -64,8 +64,6 @@ static inline uint64_t run_stamp_untagged(uint64_t stamp)
 
 /* Borrows from the stored form: the revision, then the list. Fewer than 8 bytes are no checkpoint. */
 struct run_checkpoint run_checkpoint_read(const void *data, size_t size);
-/* Decodes a stored form, which is empty for NULL. The caller frees it. NULL: no memory, or not hexadecimal. */
-void *run_checkpoint_from_hex(const char *text, size_t *size);
 /* The first revision that may be unfinished for any of these hashes. */
 uint64_t run_checkpoint_unfinished(struct run_checkpoint self, uint32_t first_hash, uint32_t last_hash);
 bool run_checkpoint_covers(struct run_checkpoint self, uint64_t revision, uint32_t hash);

@@ -1,4 +1,5 @@
-/* The events that wait for lambdas at the time of a backup. docs/design/lambdas.md explains the protocol.
+/* The events that were waiting for lambdas in a backup of 0.6.0 or 0.7.0; see docs/design/lambdas.md. Those releases
+ * found them with requests of type 44, so that number must not be used again.
  *
  * A waiting event has the JSON of a parked one (parked.h), and optional members. `outbox`, in hexadecimal, replaces
  * the run. `sent` is the number of the run's first effects that the backup already has. With `yields`, its writes
@@ -9,27 +10,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
-
-/* A JSON request to a shard's leader; it needs admin. By its member `ask`, the response has:
- *
- *   ledger   `marks` for what the ledgers and outboxes hold now, the shard's `epoch`, and its `next` revision.
- *   cursors  By cursor name: `cursor`, `checkpoint` in hexadecimal, and whether it `watches` the pool.
- *   marks    `items`: the marks of the log from revision `from` of `epoch` to the time `to`. `next`: more follow.
- *            Also the backlog limits: an `age`, and the time `floor` before which the history is too large.
- *   events   Likewise the events of `lambda` that `checkpoint` does not cover, each with its `number` and `skips`.
- *            Unless `from` is `placed`, they start `after` a time, and `old` says whether that has skipped entries.
- *            With `background`, the backup's time, they are those of its background backfill, which has its own cursor.
- *   outbox   The `outbox` of the revision `from`, unless it is gone, and the `key` of its first write.
- *
- * A mark is [client, sequence, flags, revision of an outbox, number of the run's effects, key tag]. With `waits`, a
- * request that needs the disk fails with AGAIN. Otherwise it returns no progress. */
-#define WIRE_WAITING 44
-
-#define WAITING_APPLIED 1U
-#define WAITING_COMMITS 2U
-#define WAITING_COVERS  4U
-
-#define WAITING_OUTBOX_BYTES_MAX (16U << 20)
 
 /* The key of LAMBDAS records in a backup. Each has lines of JSON: events with their `lambda`. */
 #define WAITING_RECORD_KEY "_sluice/waiting"

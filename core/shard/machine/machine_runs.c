@@ -8,7 +8,6 @@
 #include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/refusals.h"
-#include "protocol/lambda/waiting.h"
 
 #define FEED_FACT    'g'
 #define OUTBOX_FACT  'o'
@@ -629,12 +628,6 @@ enum sluice_status machine_fenced(const struct machine *self, const struct wire_
     return status != SLUICE_OK || checkpoint.size == 0 ? status : bytes_append(out, checkpoint.data, checkpoint.size);
 }
 
-uint64_t machine_committed_at(const struct machine *self, const struct wire_command *command)
-{
-    const struct answer_fact *record = ledger__find(&self->ledgers, command);
-    return record != NULL && answer_commits(record) ? record->revision : 0;
-}
-
 struct slice machine_outbox(const struct machine *self, uint64_t revision, uint64_t event)
 {
     const struct runs_outbox *outbox = outbox_find(&self->runs, revision), *later = outbox;
@@ -643,25 +636,10 @@ struct slice machine_outbox(const struct machine *self, uint64_t revision, uint6
     return outbox == NULL ? (struct slice){0} : (struct slice){outbox->data, outbox->name.size};
 }
 
-void machine_each_mark(const struct machine *self, machine_mark_visitor visit, void *arg)
+size_t machine_ledger_records(const struct machine *self)
 {
+    size_t count = 0;
     for (const struct answer *record = self->ledgers.records.oldest; record != NULL; record = record->newer)
-        visit(arg,
-              &(struct machine_mark){.client = record->id[0],
-                                     .sequence = record->id[1],
-                                     .flags = WAITING_APPLIED | (answer_commits(&record->fact) ? WAITING_COMMITS : 0)});
-    for (const struct runs_feed *feed = self->runs.feeds; feed != NULL; feed = feed->hh.next) {
-        const uint64_t client = run_own_client(feed->id);
-        const uint32_t flags = WAITING_APPLIED | WAITING_COMMITS;
-        if (feed->fact != NULL && feed->fact->covered != 0)
-            visit(arg, &(struct machine_mark){.client = client,
-                                              .sequence = run_sequence(feed->fact->covered, 0),
-                                              .flags = flags | WAITING_COVERS});
-        for (const struct runs_outbox *outbox = feed->first; outbox != NULL; outbox = outbox->next)
-            visit(arg, &(struct machine_mark){client,
-                                              run_sequence(outbox->name.event, 0),
-                                              flags,
-                                              outbox->name.revision,
-                                              {outbox->data, outbox->name.size}});
-    }
+        count++;
+    return count;
 }

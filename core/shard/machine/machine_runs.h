@@ -64,21 +64,10 @@ enum sluice_status machine_fenced(const struct machine *self, const struct wire_
 bool runs__fenced_off(const struct machine *self, const struct wire_command *command, struct machine_outcome *outcome);
 /* Would the command be refused for want of room for its outbox or its record, if it were applied now? */
 bool machine_outbox_waits(const struct machine *self, const struct wire_command *command);
-/* The revision at which the ledger has recorded this commit; 0: none, or its event is finished. */
-uint64_t machine_committed_at(const struct machine *self, const struct wire_command *command);
 /* The outbox that the entry at `revision` left, borrowed; empty if it left none or that was dropped. Unless
  * `event` is 0: the outbox that the same feed left for that event before. */
 struct slice machine_outbox(const struct machine *self, uint64_t revision, uint64_t event);
 
-/* Evidence of a run; see protocol/lambda/waiting.h. */
-struct machine_mark {
-    uint64_t client, sequence;
-    uint32_t flags;
-    uint64_t revision;
-    struct slice outbox;
-};
-typedef void (*machine_mark_visitor)(void *arg, const struct machine_mark *mark);
-/* Visits the ledgers' records, the outboxes and each feed's last batch. */
-void machine_each_mark(const struct machine *self, machine_mark_visitor visit, void *arg);
+size_t machine_ledger_records(const struct machine *self);
 
 #endif

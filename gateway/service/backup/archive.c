@@ -1,7 +1,5 @@
-/* Writes a backup. Behind each block of versions stands a mark from which the stream can be had again if it breaks.
- *
- * archive_pools.c decides what is read. Below its cluster level, a pool whose history is incomplete begins with a cut,
- * so that all that follows is without gaps. */
+/* Writes a copy of versions: objects and definitions, but no work in progress of lambdas. Behind each block of versions
+ * stands a mark from which the stream can be had again if it breaks. archive_pools.c decides what is read. */
 #include "gateway/service/backup/archive__.h"
 
 #include <jansson.h>
@@ -25,10 +23,8 @@
 
 #define PAGE_RECORDS     1000u
 #define PATIENCE_MS      60000u /* without an answer of any shard, where the caller names no time: values may be large */
-#define FOUNDING_MS      5000u
+#define MAP_WAIT_MS      5000u
 #define IN_TRANSIT_BYTES (32u << 20)
-#define YOUNG_NS         (60 * NS_PER_S) /* retention passes nothing that is younger */
-#define MARGIN_NS_MAX    (3600 * NS_PER_S)
 
 /* --- Parts -------------------------------------------------------------------------------------------------------- */
 
@@ -40,11 +36,9 @@ static void writer_free(struct archive_writer *self)
     sluice__pin_destroy(self->pin);
     json_decref(self->key_lists);
     json_decref(self->lost_keys);
-    json_decref(self->pins);
     json_decref(self->origin);
     emit_free(&self->notes);
     archive__free_search(&self->readings);
-    archive__free_waiting(self->waiting);
     archive__free_inventory(self->inventory);
     json_decref(self->definitions);
     bytes_free(&self->page.records);
@@ -100,16 +94,15 @@ bool archive__over(struct archive_writer *self, const struct sluice_answer *answ
 void archive__next_phase(struct archive_writer *self)
 {
     struct plan *plan = &self->plan;
-    if (plan->phase == PHASE_HELD || plan->phase == PHASE_PINNED) {
-        (plan->phase == PHASE_HELD ? archive__next_hold : archive__next_pinned)(self);
+    if (plan->phase == PHASE_HELD) {
+        archive__next_hold(self);
         return;
     }
-    if (plan->phase == PHASE_CUT && (plan->ranges || (plan->site.wanted && plan->site.cut != plan->at))) {
+    if (plan->phase == PHASE_CUT && plan->site.cut != plan->at) {
         plan->phase = PHASE_RANGE;
         return;
     }
-    plan->pool =
-        plan->pool == 0 ? 0 : (plan->by_pool ? sluice__backup_pool_after : sluice_pool_after)(self->client, plan->pool);
+    plan->pool = sluice__backup_pool_after(self->client, plan->pool);
     plan->phase = plan->pool == 0 ? PHASE_END : PHASE_POOL;
 }
 
@@ -158,7 +151,7 @@ static void send_listed(struct archive_writer *self, const struct sluice_answer 
     free(objects);
 }
 
-void archive__on_page(void *arg, const struct sluice_answer *answer)
+static void on_page(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     static const struct sluice_answer empty = {.status = SLUICE_OK};
@@ -179,82 +172,33 @@ void archive__on_page(void *arg, const struct sluice_answer *answer)
     (archive__is_listing(&self->plan) ? send_listed : send_page)(self, answer, in_parts);
 }
 
-static void on_pool(void *arg, const struct sluice_answer *answer)
+static void ask_listing(struct archive_writer *self)
 {
-    struct archive_writer *self = arg;
-    if (archive__over(self, answer))
-        return;
-    bool whole = answer->from_ns <= 1;
-    self->plan.phase = whole ? PHASE_RANGE : PHASE_CUT;
-    self->plan.after = whole ? 0 : self->plan.cut;
-    archive__ask_page(self);
-}
-
-/* What a range or listing asks for beside its versions, given the time from which it would need origin tags. */
-static uint64_t tags_from(const struct plan *plan, uint64_t time)
-{
-    return plan->site.tags_from != 0 ? time : plan->format_9 ? ORDER_WITHOUT_TAGS : 0;
-}
-
-static bool wants_origins(const struct plan *plan)
-{
-    return plan->format_9 && plan->site.tags_from != 0;
+    const struct plan *plan = &self->plan;
+    const bool held = plan->phase == PHASE_HELD;
+    const struct sluice_list list = {.call = self->call,
+                                     .prefix = "",
+                                     .limit = PAGE_RECORDS,
+                                     .cursor = self->cursor,
+                                     .at_ns = held ? plan->site.hold : plan->site.cut,
+                                     .values = true,
+                                     .truncate = true,
+                                     .deleted = true,
+                                     .gaps = true,
+                                     .pool = plan->pool};
+    const struct site_list site = {.written_from = held ? plan->site.listed + 1 : 0,
+                                   .replaced_by = held ? plan->site.cut : 0,
+                                   .tags_from = plan->tags ? 1 : ORDER_WITHOUT_TAGS,
+                                   .carries = true,
+                                   .origins = plan->tags && !held};
+    sluice__site_list(self->client, &list, site, on_page, self);
 }
 
 /* A full backup leaves purged versions out. An incremental one cannot: its chain would have a gap. */
-static void ask_range(struct archive_writer *self, const struct sluice_range *range, sluice_done done)
-{
-    bool incremental = self->plan.cut == 0 && self->plan.after != 0;
-    if (self->plan.site.wanted)
-        sluice__site_range(self->client, range, incremental,
-                           tags_from(&self->plan, wants_origins(&self->plan) ? RANGE_WITH_ORIGINS : 1), done, self);
-    else
-        (incremental ? sluice__stored_range : sluice_backup_range)(self->client, range, done, self);
-}
-
-void archive__ask_page(struct archive_writer *self)
+static void ask_range(struct archive_writer *self)
 {
     const struct plan *plan = &self->plan;
-    self->asking = true;
-    if (archive__ask_keys(self))
-        return;
-    if (plan->phase == PHASE_POOL && plan->by_pool) {
-        if (!archive__search_readings(self))
-            archive__begin_pool(self);
-        return;
-    }
-    if (plan->phase == PHASE_POOL) {
-        const struct sluice_range all = {
-            .call = self->call, .prefix = "", .time_to_ns = plan->at, .limit = 1, .pool = plan->pool};
-        ask_range(self, &all, on_pool);
-        return;
-    }
-    if (plan->phase == PHASE_PINNED) {
-        archive__ask_pinned(self);
-        return;
-    }
-    if (archive__is_listing(plan)) {
-        const uint64_t cut = plan->site.wanted ? plan->site.cut : plan->cut;
-        const struct sluice_list list = {.call = self->call,
-                                         .prefix = "",
-                                         .limit = PAGE_RECORDS,
-                                         .cursor = self->cursor,
-                                         .at_ns = plan->phase == PHASE_HELD ? plan->site.hold : cut,
-                                         .values = true,
-                                         .truncate = true,
-                                         .deleted = true,
-                                         .gaps = plan->by_pool,
-                                         .pool = plan->pool};
-        struct site_list site = {.tags_from = tags_from(plan, plan->site.tags_from),
-                                 .carries = plan->format_9,
-                                 .origins = wants_origins(plan) && plan->phase != PHASE_HELD};
-        if (plan->phase == PHASE_HELD) {
-            site.written_from = plan->site.listed + 1;
-            site.replaced_by = cut;
-        }
-        sluice__site_list(self->client, &list, site, archive__on_page, self);
-        return;
-    }
+    const bool incremental = plan->cut == 0 && plan->after != 0;
     const struct sluice_range range = {.call = self->call,
                                        .prefix = "",
                                        .time_from_ns = plan->after + 1,
@@ -263,12 +207,26 @@ void archive__ask_page(struct archive_writer *self)
                                        .cursor = self->cursor,
                                        .values = true,
                                        .truncate = true,
-                                       .gaps = plan->by_pool,
+                                       .gaps = true,
                                        .pool = plan->pool};
-    ask_range(self, &range, archive__on_page);
+    sluice__site_range(self->client, &range, incremental, plan->tags ? RANGE_WITH_ORIGINS : ORDER_WITHOUT_TAGS, on_page,
+                       self);
 }
 
-/* --- Lambdas: their waiting events, files, parked events, state and wheels --- */
+void archive__ask_page(struct archive_writer *self)
+{
+    self->asking = true;
+    if (archive__ask_keys(self))
+        return;
+    if (archive__is_listing(&self->plan))
+        ask_listing(self);
+    else if (self->plan.phase != PHASE_POOL)
+        ask_range(self);
+    else if (!archive__search_readings(self))
+        archive__begin_pool(self);
+}
+
+/* --- Lambdas: their files, parked events, state and wheels --- */
 
 static const char *const lambda_prefixes[] = {PARKED_PREFIX, RUN_STATE_POOL "/", WHEELS_PREFIX};
 
@@ -340,11 +298,6 @@ static void ask_preface(struct archive_writer *self)
     char key[128];
     size_t files = LAMBDA_FILES * json_array_size(json_object_get(self->definitions, "lambdas"));
     struct sluice_call call = self->call;
-    struct emit out = {0};
-    if (archive__put_waiting(self, &out)) {
-        archive__send(self, &out, false);
-        return;
-    }
     call.admin = true;
     self->asking = true;
     while (self->file < files && file_definition(self, self->file) == NULL)
@@ -457,8 +410,7 @@ static void ask_state_kept(struct archive_writer *self, const char *cursor)
                                .cursor = cursor,
                                .at_ns = self->plan.at};
     list.call.admin = true;
-    list.values = self->plan.site.windows_cut != 0;
-    (list.values ? sluice_backup_list : sluice_list)(self->client, &list, on_state_kept, self);
+    sluice_list(self->client, &list, on_state_kept, self);
 }
 
 static void on_state_kept(void *arg, const struct sluice_answer *answer)
@@ -470,12 +422,9 @@ static void on_state_kept(void *arg, const struct sluice_answer *answer)
     struct archive_writer *self = arg;
     if (archive__over(self, answer->status == SLUICE_GONE ? &no_state : answer))
         return;
-    archive__find_windows(self, answer);
     self->asking = true;
     if (answer->cursor != NULL)
         ask_state_kept(self, answer->cursor);
-    else if (self->waiting != NULL)
-        archive__find_waiting(self);
     else
         archive__begin_stream(self);
 }
@@ -488,62 +437,6 @@ void archive__ask_pools(struct archive_writer *self)
         ask_state_kept(self, NULL);
     else
         archive__begin_stream(self);
-}
-
-/* Retention goes on while the backup is made, so the cut is a little later than it could be. */
-static uint64_t margin(uint64_t kept)
-{
-    if (kept < YOUNG_NS)
-        return 0;
-    return kept / 8 < MARGIN_NS_MAX ? kept / 8 : MARGIN_NS_MAX;
-}
-
-/* Where something of the history is missing, a cut stands before the rest. */
-static void on_beginning(void *arg, const struct sluice_answer *answer)
-{
-    static const struct sluice_answer overtaken = {
-        .status = SLUICE_GONE,
-        .detail = "a later purge, or retention, has removed history up to that time; back up the present"};
-    struct archive_writer *self = arg;
-    if (archive__over(self, answer->status == SLUICE_OK && self->history && answer->from_ns > self->plan.at + 1
-                                ? &overtaken
-                                : answer))
-        return;
-    if (self->history && answer->from_ns > 1) {
-        uint64_t whole = answer->from_ns - 1;
-        self->plan.cut = whole + margin(self->plan.at > whole ? self->plan.at - whole : 0);
-        self->plan.pool = sluice_pool_after(self->client, 0);
-        self->plan.phase = PHASE_POOL;
-    }
-    archive__ask_pools(self);
-}
-
-/* That what is asked for is there, before anything is sent. */
-static void ask_beginning(struct archive_writer *self)
-{
-    const struct sluice_range range = {.call = self->call,
-                                       .prefix = "",
-                                       .time_from_ns = self->history ? 0 : self->plan.after + 1,
-                                       .time_to_ns = self->plan.at,
-                                       .limit = 1};
-    self->asking = true;
-    ask_range(self, &range, on_beginning);
-}
-
-static void on_base(void *arg, const struct sluice_answer *answer)
-{
-    struct archive_writer *self = arg;
-    if (!archive__over(self, answer))
-        ask_beginning(self);
-}
-
-/* Where a pool has lost its memory since the backup before, its versions don't go on from those: both together could
- * never be restored. Then that time can't be read either. */
-static void ask_base(struct archive_writer *self)
-{
-    const struct sluice_list list = {.call = self->call, .prefix = "", .limit = 1, .at_ns = self->plan.after};
-    self->asking = true;
-    sluice_list(self->client, &list, on_base, self);
 }
 
 /* `sluice backup` tells by this whose folder it writes to. A restore that has not ended has made no successor yet. */
@@ -570,20 +463,7 @@ static void on_state(void *arg, const struct sluice_answer *answer)
     self->definitions = json_incref(json_object_get(state, "lambdas"));
     self->origin = origin_of(state);
     json_decref(state);
-    if (self->plan.by_pool) {
-        archive__plan_pools(self);
-        return;
-    }
-    self->plan.phase = self->plan.ranges ? PHASE_RANGE : PHASE_CUT;
-    if (!self->plan.ranges) {
-        self->plan.cut = self->plan.at;
-        archive__ask_pools(self);
-        return;
-    }
-    if (self->history)
-        ask_beginning(self);
-    else
-        ask_base(self);
+    archive__plan_pools(self);
 }
 
 void archive__on_time(void *arg, const struct sluice_answer *answer)
@@ -598,28 +478,41 @@ void archive__on_time(void *arg, const struct sluice_answer *answer)
               on_state);
 }
 
-static void on_founded(void *arg, const struct sluice_answer *answer)
+static bool has_fan_in(const struct map *map)
+{
+    for (size_t i = 0; i < map->lambda_count; i++)
+        for (const struct map_lambda *lambda = &map->lambdas[i]; lambda != NULL; lambda = lambda->canary)
+            for (size_t k = 0; k < lambda->watch_count; k++)
+                if (map_watch_is_fan_in(lambda->watches[k].kind, lambda->watches[k].pattern))
+                    return true;
+    return false;
+}
+
+static void on_map(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     (void)answer;
-    if (self->given_up)
+    if (self->given_up) {
         writer_free(self);
-    else
-        archive__prepare_waiting(self);
+        return;
+    }
+    const struct map *map = sluice__map(self->client);
+    self->plan.tags = self->lambdas && map->lambda_count > 0;
+    self->plan.fans_in = self->plan.tags && has_fan_in(map);
+    archive__pin(self);
 }
 
-/* A new cluster gets its history when its last initial member registers, and a backup from before that cannot be
- * continued. So the backup waits a moment for it, but does not depend on it. */
+/* The newest map tells what the backup must pin. If it does not come in a moment, the client's own will do. */
 static void begin(struct archive_writer *self)
 {
     for (size_t i = 0; i < sizeof(self->plan.id); i += 8) {
         uint64_t lot = random_os();
         memcpy(self->plan.id + i, &lot, sizeof(lot));
     }
-    uint32_t wait_ms = self->call.timeout_ms / 4 < FOUNDING_MS ? self->call.timeout_ms / 4 + 1 : FOUNDING_MS;
-    const struct sluice_backup_state request = {.call = {.timeout_ms = wait_ms}, .await_founding = true};
+    uint32_t wait_ms = self->call.timeout_ms / 4 < MAP_WAIT_MS ? self->call.timeout_ms / 4 + 1 : MAP_WAIT_MS;
+    const struct sluice_backup_state request = {.call = {.timeout_ms = wait_ms}};
     self->asking = true;
-    sluice_backup_state(self->client, &request, on_founded, self);
+    sluice_backup_state(self->client, &request, on_map, self);
 }
 
 struct archive_writer *archive_writer_create(const struct service_call *caller, const struct archive_wanted *wanted,
@@ -648,7 +541,7 @@ struct archive_writer *archive_writer_create(const struct service_call *caller, 
         free(self);
         return NULL;
     }
-    if (self->plan.by_pool)
+    if (wanted->cursor != NULL)
         self->pin = sluice__pin_create(client, self->plan.at, archive__pins_history(&self->plan));
     return self;
 }

@@ -14,7 +14,7 @@ struct archive_wanted {
     const char *since;  /* the "next" of the backup before; NULL: none */
     const char *cursor; /* a mark of a stream that broke off; NULL: the beginning */
     /* The caller has checked for the admin role: */
-    bool lambdas; /* include lambdas with their waiting events, graphs and signing keys */
+    bool lambdas; /* include lambdas with their state, graphs and signing keys */
     bool mirrors; /* include the definitions and credentials of mirrors */
     bool tokens;  /* include the records of tokens */
 };

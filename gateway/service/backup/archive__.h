@@ -1,4 +1,4 @@
-/* The state of a backup that is being written, shared by the files archive*.c. */
+/* The state of a copy of versions that is being written, shared by the files archive*.c. */
 #ifndef GATEWAY_SERVICE_ARCHIVE___H
 #define GATEWAY_SERVICE_ARCHIVE___H
 
@@ -8,34 +8,21 @@
 #include "gateway/service/backup/archive.h"
 #include "gateway/text/emit.h"
 
-#define PINNED_TEXT_BYTES 1536
-#define MARK_BYTES_MAX    (2176 + PINNED_TEXT_BYTES)
+#define MARK_BYTES_MAX 2176
 
 enum phase {
     PHASE_START,
     PHASE_CUT,
     PHASE_RANGE,
     PHASE_END,
-    PHASE_POOL,   /* which of them begins the next pool? */
-    PHASE_HELD,   /* the listing of a hold, before the pool's cut */
-    PHASE_PINNED, /* a pinned key's earlier versions, likewise */
+    PHASE_POOL, /* which of them begins the next pool? */
+    PHASE_HELD, /* the listing of a hold, before the pool's cut */
 };
 
-/* See archive_site.c. All zero if the cursor has none. */
+/* See archive_site.c. */
 struct site_plan {
-    bool wanted;
     uint64_t holds_epoch, holds; /* the backup covers the holds that were made up to this map; their number */
-    uint64_t windows_cut;        /* of the pools with open windows; 0: no lambda needs history */
-    uint64_t window_pools;       /* a Bloom filter of those pools */
-    uint64_t waiting_cut;        /* before the oldest waiting event; 0: there is none */
-    uint64_t waiting_pools;      /* a Bloom filter of the pools that their lambdas may read */
-    uint64_t tags_from;          /* listings have origin tags from this time on, and ranges all; 0: neither */
-    bool fans_in;                /* a lambda has a fan-in, so the writes of clients need tags too */
-    /* See archive_pinned.c: */
-    char pinned[PINNED_TEXT_BYTES];    /* the keys that come with their earlier versions */
-    uint64_t pinned_cut, pinned_pools; /* for the other keys: before the first replacement; a Bloom filter */
     /* Of the current pool: */
-    uint64_t pinned_at; /* the offset of the key that is being sent */
     uint64_t cut;
     uint64_t hold, listed; /* the time that is being listed, and the last one that was listed completely */
 };
@@ -48,13 +35,14 @@ struct plan {
     uint64_t number, records, bytes;
     enum phase phase;
     bool ranges;      /* PHASE_RANGE follows the cut */
-    uint32_t pool;    /* the one that is being read; 0: all at once */
+    uint32_t pool;    /* the one that is being read */
     uint64_t history; /* of the store; until the backup has begun, that of the backup before */
     uint64_t changed; /* the last change of history before the backup began */
     uint64_t sent;    /* versions and chunks that follow the cursor, and have been sent */
 
-    bool by_pool;   /* see archive_pools.c; the other members here are for that */
-    bool format_9;  /* the stream has KEYS blocks, and the orders of versions */
+    bool tags;      /* the results of lambdas have origin tags */
+    bool fans_in;   /* a lambda has a fan-in, so the writes of clients need tags too */
+    bool readings;  /* a cut in which some pool has a lateness; see archive_readings.c */
     bool past;      /* the request named the time */
     uint64_t since; /* the time of the backup before; 0: none */
     uint64_t gap;   /* the pool is known to lack versions up to this time */
@@ -101,8 +89,6 @@ struct archive_writer {
     void (*after_vanished)(struct archive_writer *self); /* see archive__ask_vanished */
     json_t *lost_keys; /* the pools that may lack keys altogether; NULL: that is not known */
 
-    json_t *pins; /* not looked up yet, by key and commit timestamp; false: only parked events have the pin */
-    struct archive_waiting *waiting; /* NULL: the backup does not record waiting events */
     struct archive_inventory *inventory;
 
     bool lambdas, remotes;
@@ -124,35 +110,11 @@ void archive__keep_cursor(struct archive_writer *self, const struct sluice_answe
 void archive__on_time(void *arg, const struct sluice_answer *answer);
 void archive__ask_pools(struct archive_writer *self);
 void archive__ask_page(struct archive_writer *self);
-void archive__on_page(void *arg, const struct sluice_answer *answer);
 void archive__begin_stream(struct archive_writer *self);
 
 /* archive_large.c. The first takes a page and sends its first part, and the second sends the next. */
 void archive__hold_page(struct archive_writer *self, const struct sluice_answer *answer);
 void archive__send_held(struct archive_writer *self);
-
-/* archive_waiting.c. The first continues with archive__pin, the second with archive__find_pinned. */
-void archive__prepare_waiting(struct archive_writer *writer);
-void archive__find_waiting(struct archive_writer *writer);
-/* Keeps the history for the fan-in whose timeout has this key, and an origin of this time. */
-void archive__note_timeout(struct archive_writer *writer, struct slice key, uint64_t origin);
-/* False: no memory. */
-bool archive__describe_waiting(const struct archive_waiting *self, json_t *content);
-/* Writes the next block of events. False: there is none. */
-bool archive__put_waiting(struct archive_writer *writer, struct emit *out);
-void archive__free_waiting(struct archive_waiting *self);
-
-/* archive_pinned.c */
-/* Takes the pins that a waiting or parked event needs; NULL: none. False: no memory. */
-bool archive__note_pins(struct archive_writer *self, json_t *pins, bool waits);
-/* Continues with archive__begin_stream. */
-void archive__find_pinned(struct archive_writer *self);
-/* Moves the plan to the pool's next pinned key, or to its cut. */
-void archive__next_pinned(struct archive_writer *self);
-/* Continues with archive__on_page. */
-void archive__ask_pinned(struct archive_writer *self);
-/* Do earlier versions of its key precede this listed one? */
-bool archive__is_pinned(const struct archive_writer *self, const struct sluice_object *object);
 
 /* archive_inventory.c. NULL and false from the first two: no memory. */
 struct archive_inventory *archive__create_inventory(const struct service_call *caller,
@@ -204,8 +166,6 @@ void archive__free_search(struct readings_search *self);
 /* archive_site.c */
 /* NULL: it has been removed. */
 const struct map_pool *archive__current_pool(const struct archive_writer *self);
-/* Where the current pool's history starts; UINT64_MAX: it needs none. */
-uint64_t archive__history_cut(const struct archive_writer *self);
 bool archive__has_hold(const struct archive_writer *self, uint64_t from, uint64_t before);
 void archive__plan_holds(struct archive_writer *self);
 /* Without its hold, a key's delete can vanish after the backup has read the held value. */
@@ -214,9 +174,6 @@ bool archive__holds_changed(const struct archive_writer *self);
 void archive__note_unheld(struct archive_writer *self, uint64_t before);
 /* Moves the plan to the pool's next hold, or past its holds. */
 void archive__next_hold(struct archive_writer *self);
-bool archive__has_windows(const struct archive_writer *self);
-/* Takes a page of the lambdas' state. */
-void archive__find_windows(struct archive_writer *self, const struct sluice_answer *state);
 /* For a cut. Continues with archive__ask_page. */
 void archive__begin_site_pool(struct archive_writer *self);
 /* False: no memory. */
@@ -227,14 +184,9 @@ static inline json_t *archive__time_json(uint64_t time)
     return json_sprintf("%llu", (unsigned long long)time);
 }
 
-static inline uint64_t archive__pool_bit(uint32_t pool)
-{
-    return UINT64_C(1) << pool % 61;
-}
-
 static inline bool archive__pins_history(const struct plan *plan)
 {
-    return plan->ranges || plan->site.windows_cut != 0;
+    return plan->ranges || plan->readings;
 }
 
 static inline bool archive__is_listing(const struct plan *plan)
@@ -244,9 +196,7 @@ static inline bool archive__is_listing(const struct plan *plan)
 
 static inline uint8_t archive__record_flags(const struct plan *plan)
 {
-    return plan->phase == PHASE_HELD                                 ? BACKUP_CUT | BACKUP_HELD
-           : plan->phase == PHASE_CUT || plan->phase == PHASE_PINNED ? BACKUP_CUT
-                                                                     : 0;
+    return plan->phase == PHASE_HELD ? BACKUP_CUT | BACKUP_HELD : plan->phase == PHASE_CUT ? BACKUP_CUT : 0;
 }
 
 /* Takes the document; NULL stands for a failed allocation. Call it before the part's first block is written. */

@@ -74,11 +74,8 @@ static struct sluice_object placeholder_of(const struct sluice_object *lost)
 
 uint64_t archive__tag(const struct plan *plan, const struct sluice_object *object)
 {
-    const bool needed = plan->site.fans_in || (object->epoch & ORIGIN_TAG_RUN) != 0;
-    const uint64_t order = plan->format_9 ? ORDER_TAG_MASK : 0;
-    if (plan->phase == PHASE_PINNED) /* in a key's history, `epoch` is no tag */
-        return 0;
-    return object->epoch & (order | (plan->site.tags_from != 0 && needed ? ~ORDER_TAG_MASK : 0));
+    const bool has_origin = plan->tags && (plan->fans_in || (object->epoch & ORIGIN_TAG_RUN) != 0);
+    return has_origin ? object->epoch : object->epoch & ORDER_TAG_MASK;
 }
 
 void archive__put_record(const struct sluice_object *object, uint8_t flags, uint64_t tag, struct emit *out)
@@ -180,9 +177,7 @@ void archive__put_begin(struct archive_writer *self, const char *pools, struct e
     emit_u64(out, self->plan.cut);
     emit_text(out, "\",\"history\":\"");
     emit_u64(out, self->plan.history);
-    emit_text(out, self->plan.by_pool ? "\",\"notes\":true" : "\"");
-    emit_text(out, self->plan.format_9 ? ",\"" VANISHED_NOTED "\":true" : "");
-    emit_text(out, ",\"content\":");
+    emit_text(out, "\",\"notes\":true,\"" VANISHED_NOTED "\":true,\"content\":");
     put_content(self, pools, out);
     emit_char(out, '}');
     archive__block_close(self, out, at, BACKUP_BEGIN, 0);

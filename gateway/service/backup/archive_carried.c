@@ -10,10 +10,10 @@ static bool is_carried(const struct sluice_answer *page, size_t index)
            memcmp(object->key, object[1].key, object->key_size) == 0;
 }
 
-/* If a hold or a pin keeps the version of that number, the backup has it already. */
+/* If a hold keeps the version of that number, the backup has it already. */
 static bool is_sent(const struct archive_writer *self, const struct sluice_object *carried)
 {
-    return archive__has_hold(self, carried->time_ns, carried[1].time_ns) || archive__is_pinned(self, &carried[1]);
+    return archive__has_hold(self, carried->time_ns, carried[1].time_ns);
 }
 
 /* A restore begins a new command whenever a key repeats, so the carried versions come first if they can. */

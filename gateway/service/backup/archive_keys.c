@@ -137,8 +137,7 @@ static void on_named_gaps(void *arg, const struct sluice_answer *answer)
 static const struct map_pool *continuing_host(const struct archive_writer *self)
 {
     const struct map_pool *host = archive__current_pool(self);
-    return self->plan.format_9 && host != NULL && host->shared_count > 0 && host->kind == MAP_POOL_PERSISTENT ? host
-                                                                                                              : NULL;
+    return host != NULL && host->shared_count > 0 && host->kind == MAP_POOL_PERSISTENT ? host : NULL;
 }
 
 /* May this time of the map be after the previous backup? */
@@ -201,10 +200,6 @@ static void on_vanished(void *arg, const struct sluice_answer *answer)
 
 void archive__ask_vanished(struct archive_writer *self, void (*next)(struct archive_writer *self))
 {
-    if (!self->plan.format_9) {
-        next(self);
-        return;
-    }
     struct sluice_range range = gap_range(self, self->plan.after);
     if (!self->plan.ranges)
         range.call.timeout_ms = MIN(range.call.timeout_ms, PROBE_WAIT_MS);

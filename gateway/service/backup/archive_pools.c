@@ -1,5 +1,5 @@
-/* The backup of a cluster that has ranges with gaps. It pins its time, and then reads one pool after another, each with
- * all that it retains. A NOTE block says what a pool lacks. */
+/* A copy of versions pins its time, and then reads one pool after another, each with all that it retains. A NOTE block
+ * says what a pool lacks. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -71,7 +71,7 @@ static bool lacks_state(const struct plan *plan, const struct sluice_gap *gap)
 static void find_lost_keys(struct archive_writer *self, const struct sluice_answer *answer)
 {
     json_auto_t *pools = json_array();
-    if (!self->plan.format_9 || self->plan.since != 0 || answer->status != SLUICE_OK)
+    if (self->plan.since != 0 || answer->status != SLUICE_OK)
         return;
     for (size_t i = 0; i < answer->gap_count; i++)
         if ((answer->gaps[i].deletes || lacks_state(&self->plan, &answer->gaps[i])) &&
@@ -112,14 +112,8 @@ void archive__plan_pools(struct archive_writer *self)
     plan->pool = sluice__backup_pool_after(self->client, 0);
     plan->phase = PHASE_POOL;
     plan->cut = plan->ranges ? 0 : plan->at;
-    if (plan->site.wanted)
-        archive__plan_holds(self);
-    if (plan->ranges)
-        probe(self, 0, on_gaps);
-    else if (plan->format_9)
-        probe(self, 0, on_gaps_of_cut);
-    else
-        archive__ask_pools(self);
+    archive__plan_holds(self);
+    probe(self, 0, plan->ranges ? on_gaps : on_gaps_of_cut);
 }
 
 /* An empty range, which responds when all shards have closed the backup's time, or else with the present. */
@@ -166,11 +160,8 @@ static void on_time(void *arg, const struct sluice_answer *answer)
 
 void archive__pin(struct archive_writer *self)
 {
-    self->plan.by_pool = true;
     self->plan.past = self->plan.at != 0;
-    if (self->plan.site.wanted && !self->plan.ranges &&
-        (archive__has_lateness(self) || (self->lambdas && (self->waiting != NULL || archive__has_windows(self)))))
-        self->plan.site.windows_cut = UINT64_MAX;
+    self->plan.readings = !self->plan.ranges && archive__has_lateness(self);
     ask_time(self, self->plan.at, on_time);
 }
 
@@ -217,13 +208,13 @@ void archive__begin_pool(struct archive_writer *self)
     else if (plan->since != 0)
         probe(self, plan->pool, on_pool_gap);
     else
-        archive__ask_vanished(self, plan->site.wanted && !plan->ranges ? archive__begin_site_pool : archive__ask_page);
+        archive__ask_vanished(self, plan->ranges ? archive__ask_page : archive__begin_site_pool);
 }
 
 bool archive__skips_pool(struct archive_writer *self, enum sluice_status status)
 {
     const struct plan *plan = &self->plan;
-    if (self->given_up || !plan->by_pool || !archive__is_listing(plan) || plan->sent > 0 ||
+    if (self->given_up || !archive__is_listing(plan) || plan->sent > 0 ||
         (status != SLUICE_EPOCH_LOST && status != SLUICE_GONE))
         return false;
     if (is_later(self))

@@ -16,7 +16,7 @@
 bool archive__has_lateness(const struct archive_writer *self)
 {
     const struct map *map = sluice__map(self->client);
-    for (size_t i = 0; self->plan.format_9 && i < map->pool_count; i++)
+    for (size_t i = 0; i < map->pool_count; i++)
         if (map_lateness_max(&map->pools[i]) != 0)
             return true;
     return false;
@@ -34,7 +34,7 @@ static void end_round(struct archive_writer *self)
     struct readings_search *search = &self->readings;
     const uint64_t doubled = search->cut - MIN(self->plan.at - search->cut, search->cut);
     const uint64_t needed = search->next < search->cut ? MIN(search->next, doubled) : search->cut;
-    const uint64_t cut = MAX(MIN(needed, archive__history_cut(self)), 1);
+    const uint64_t cut = MAX(needed, 1);
     search->ended = cut == search->cut || cut == 1;
     search->cut = search->next = cut;
 }
@@ -79,8 +79,7 @@ bool archive__search_readings(struct archive_writer *self)
     struct readings_search *search = &self->readings;
     if (search->pool != plan->pool) {
         const struct map_pool *pool = archive__current_pool(self);
-        const bool wanted =
-            plan->format_9 && plan->site.windows_cut != 0 && pool != NULL && map_lateness_max(pool) != 0;
+        const bool wanted = plan->readings && pool != NULL && map_lateness_max(pool) != 0;
         archive__free_search(search);
         *search = (struct readings_search){.pool = plan->pool, .ended = !wanted, .cut = plan->at, .next = plan->at};
     }

@@ -1,19 +1,14 @@
-/* What a backup has beyond the latest versions: those that holds keep, and those of open windows.
+/* What a copy of versions has beyond the latest ones: those that holds keep, and those that reads by event time need.
  *
- * A history gets both from its ranges. In a cut, a pool begins with one listing for each hold. A pool with open windows
- * is cut before the earliest of them, and its history follows. Likewise, the pools that waiting events may read are cut
- * before the oldest of those. */
-#include <string.h>
+ * A history gets both from its ranges. In a cut, a pool begins with one listing for each hold. If archive_readings.c
+ * has found an earlier cut for the pool, the pool's history from there follows. */
 #include <sys/param.h>
 
 #include "api/sluice_backup.h"
 #include "client/admin/mirror.h"
 #include "core/base/clock.h"
 #include "gateway/service/backup/archive__.h"
-#include "protocol/lambda/timer_head.h"
-#include "protocol/map/timing.h"
 
-#define WINDOW_MARGIN_NS   (60 * NS_PER_S)
 #define NOTABLE_HISTORY_NS (600 * NS_PER_S) /* from there on, the user learns which key's readings need it */
 
 /* --- Holds --- */
@@ -75,52 +70,10 @@ void archive__next_hold(struct archive_writer *self)
             return;
         }
     }
-    archive__next_pinned(self);
+    plan->phase = PHASE_CUT;
 }
 
-/* --- Windows --- */
-
-bool archive__has_windows(const struct archive_writer *self)
-{
-    const struct map *map = sluice__map(self->client);
-    for (size_t i = 0; i < map->lambda_count; i++)
-        for (const struct map_lambda *lambda = &map->lambdas[i]; lambda != NULL; lambda = lambda->canary)
-            for (size_t k = 0; k < lambda->watch_count; k++)
-                if (lambda->watches[k].kind == MAP_WATCH_TIMED &&
-                    strncmp(lambda->watches[k].pattern, "window ", strlen("window ")) == 0)
-                    return true;
-    return false;
-}
-
-/* A store can read a window only if no missing version may have had an event time in it. Event times can lead commit
- * timestamps, and the store rounds that lead up to twice its size. A window that opened early has an unknown lead. */
-static uint64_t cut_before(const struct lambda__timer_head *window, uint64_t opened)
-{
-    const uint64_t open_ns = window->due - MIN(window->since, window->due);
-    if (opened < window->since || open_ns > window->since / 2)
-        return 1;
-    return MAX(window->since - 2 * open_ns, WINDOW_MARGIN_NS + 1) - WINDOW_MARGIN_NS;
-}
-
-void archive__find_windows(struct archive_writer *self, const struct sluice_answer *state)
-{
-    struct site_plan *site = &self->plan.site;
-    for (size_t i = 0; i < state->object_count; i++) {
-        const struct sluice_object *object = &state->objects[i];
-        struct timer_view timer;
-        if (!timer_view_read(object->key, object->key_size, object->data, object->data_size, &timer))
-            continue;
-        if (self->waiting != NULL && timer_view_is(&timer, "fan-in"))
-            archive__note_timeout(self, (struct slice){object->key, object->key_size}, timer.head.origin.time);
-        if (!timer_view_is(&timer, "window"))
-            continue;
-        const struct map_pool *pool = map_pool_of(sluice__map(self->client), timer.key, timer.head.key_size);
-        if (pool == NULL || pool->shard_count == 0)
-            continue;
-        site->window_pools |= archive__pool_bit(pool->shards[0]);
-        site->windows_cut = MIN(site->windows_cut, cut_before(&timer.head, object->time_ns));
-    }
-}
+/* --- Earlier cuts --- */
 
 const struct map_pool *archive__current_pool(const struct archive_writer *self)
 {
@@ -129,30 +82,8 @@ const struct map_pool *archive__current_pool(const struct archive_writer *self)
     return shard != NULL ? &map->pools[shard->pool] : NULL;
 }
 
-static bool has_open_windows(const struct archive_writer *self, const struct map_pool *pool)
-{
-    return (map_lateness_max(pool) != 0 || self->plan.site.fans_in) &&
-           (self->plan.site.window_pools & archive__pool_bit(self->plan.pool)) != 0;
-}
-
-uint64_t archive__history_cut(const struct archive_writer *self)
-{
-    const struct site_plan *site = &self->plan.site;
-    const struct map_pool *pool = archive__current_pool(self);
-    if (pool == NULL)
-        return UINT64_MAX;
-    const uint64_t lateness = map_lateness_max(pool), margin = lateness != 0 ? lateness + WINDOW_MARGIN_NS : 0;
-    const bool is_read = (site->waiting_pools & archive__pool_bit(self->plan.pool)) != 0;
-    uint64_t cut = is_read ? MAX(site->waiting_cut, margin + 1) - margin : UINT64_MAX;
-    if ((site->pinned_pools & archive__pool_bit(self->plan.pool)) != 0)
-        cut = MIN(cut, site->pinned_cut);
-    if (self->readings.key != NULL)
-        cut = MIN(cut, self->readings.cut);
-    return has_open_windows(self, pool) ? MIN(cut, site->windows_cut) : cut;
-}
-
 /* With 0, the pool comes with all that it retains. */
-static void begin_windows(struct archive_writer *self, uint64_t cut)
+static void begin_history(struct archive_writer *self, uint64_t cut)
 {
     struct plan *plan = &self->plan;
     json_t *cause = plan->at - cut > NOTABLE_HISTORY_NS ? self->readings.key : NULL;
@@ -170,9 +101,9 @@ static void on_listed(void *arg, const struct sluice_answer *answer)
 {
     struct archive_writer *self = arg;
     if (!self->given_up && (answer->status == SLUICE_GONE || answer->status == SLUICE_EPOCH_LOST))
-        begin_windows(self, 0);
+        begin_history(self, 0);
     else if (!archive__over(self, answer))
-        begin_windows(self, self->plan.site.cut);
+        begin_history(self, self->plan.site.cut);
 }
 
 static void on_probed(void *arg, const struct sluice_answer *answer)
@@ -180,18 +111,12 @@ static void on_probed(void *arg, const struct sluice_answer *answer)
     struct archive_writer *self = arg;
     if (archive__over(self, answer))
         return;
-    struct plan *plan = &self->plan;
-    const struct map_pool *pool = archive__current_pool(self);
-    /* One prefix's retention does not bound the history of the keys that share its shards. */
-    const bool skips_gaps = pool != NULL && pool->kind == MAP_POOL_PERSISTENT && pool->shared_count > 0 &&
-                            !has_open_windows(self, pool) && self->readings.key == NULL;
-    for (size_t i = 0; skips_gaps && i < answer->gap_count; i++)
-        plan->site.cut = MAX(plan->site.cut, MIN(answer->gaps[i].until_ns, plan->at));
+    const struct plan *plan = &self->plan;
     const struct sluice_list list = {
         .call = self->call, .prefix = "", .limit = 1, .at_ns = plan->site.cut, .pool = plan->pool};
     self->asking = true;
-    if ((answer->gap_count > 0 && !skips_gaps) || list.at_ns == 1)
-        begin_windows(self, 0);
+    if (answer->gap_count > 0 || list.at_ns == 1)
+        begin_history(self, 0);
     else
         sluice_backup_list(self->client, &list, on_listed, self);
 }
@@ -201,12 +126,12 @@ void archive__begin_site_pool(struct archive_writer *self)
     struct plan *plan = &self->plan;
     const struct sluice_range range = {.call = self->call,
                                        .prefix = "",
-                                       .time_from_ns = archive__history_cut(self),
+                                       .time_from_ns = self->readings.cut,
                                        .time_to_ns = plan->at,
                                        .limit = 1,
                                        .gaps = true,
                                        .pool = plan->pool};
-    if (range.time_from_ns != UINT64_MAX) {
+    if (self->readings.key != NULL) {
         plan->site.cut = range.time_from_ns;
         sluice_backup_range(self->client, &range, on_probed, self);
         return;
@@ -243,7 +168,8 @@ static json_t *remotes_json(const struct map *map)
 
 bool archive__describe_site(const struct archive_writer *self, json_t *content)
 {
-    return (!self->plan.site.wanted || json_object_set_new(content, "holds", holds_json(self)) == 0) &&
-           archive__describe_waiting(self->waiting, content) && archive__describe_inventory(self->inventory, content) &&
+    return json_object_set_new(content, "holds", holds_json(self)) == 0 &&
+           json_object_set(content, "work_in_progress", json_false()) == 0 &&
+           archive__describe_inventory(self->inventory, content) &&
            (!self->remotes || json_object_set_new(content, "remotes", remotes_json(sluice__map(self->client))) == 0);
 }

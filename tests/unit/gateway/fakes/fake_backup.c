@@ -10,7 +10,6 @@
 #include "client/lambda/waiting.h"
 #include "client/objects/range.h"
 #include "client/objects/reads.h"
-#include "core/base/panic.h"
 #include "protocol/map/map.h"
 
 struct sluice__pin {
@@ -140,13 +139,6 @@ void sluice__pin_place(struct sluice__pin *self, const struct sluice_call *call,
 void sluice__pin_advance(struct sluice__pin *self, uint32_t pool)
 {
     (void)self, (void)pool;
-}
-
-void sluice__waiting_ask(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, json_t *request,
-                         sluice_done done, void *arg)
-{
-    (void)client, (void)call, (void)shard, (void)request, (void)done, (void)arg;
-    ASSERT(!"this store has no lambdas");
 }
 
 void sluice__waiting_resume(struct sluice_client *client, const struct sluice_call *call, const char *page, size_t size,
