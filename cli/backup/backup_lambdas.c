@@ -246,10 +246,6 @@ json_t *backup_lambdas_omitted(const struct backup_lambdas *self)
     };
     json_t *phrases = cli_must(json_array()), *counts;
     const char *name;
-    if (json_is_false(backup_lambdas_list(self, "work_in_progress")) &&
-        json_array_size(backup_lambdas_list(self, "lambdas")) > 0)
-        json_array_append_new(phrases, json_string("the work in progress of lambdas, because it is a copy of versions: "
-                                                   "waiting events, unfinished runs, backfills and fan-ins"));
     json_object_foreach(backup_lambdas_list(self, "waiting"), name, counts)
     {
         for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
