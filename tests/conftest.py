@@ -15,6 +15,7 @@ import skips
 from harness import BUILD, ROOT, Cluster, Skip
 from installs import Unavailable
 from mixed import RELEASES
+from sluice_cli import AS_COPY
 
 gc.freeze()  # or each of the many pytest processes scans its modules again and again
 # A child would hang if it collected a video decoder of an earlier test: that waits for threads which only the parent has.
@@ -48,6 +49,12 @@ def release(request):
     """Runs the test once for each release."""
     level, node_format = RELEASES[request.param]
     return types.SimpleNamespace(build=released_build(request.param), level=level, node_format=node_format)
+
+
+@pytest.fixture(params=[(), (AS_COPY,)], ids=["image", "copy"])
+def backup_kind(request):
+    """Runs the test for both kinds of backup. These are the options of the full one, whose kind its chain keeps."""
+    return request.param
 
 
 @pytest.fixture(scope="session")

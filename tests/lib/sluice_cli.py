@@ -6,6 +6,8 @@ import subprocess
 from folders import BUILD
 
 FAILURE = range(1, 256)
+# A backup that leaves anything out is a copy of versions instead of an image. Few tests have mirrors.
+AS_COPY = "--no-mirrors"
 
 
 def environment(url=None, **variables):

@@ -61,7 +61,8 @@ def a_backup_of_the_whole_site_succeeds(site):
     def has_open_windows():
         error = site.back_up(whole=True)
         assert error is None, error
-        return any(site_restored.open_windows(site.whole_backup[0]))
+        site.open_windows = sorted(site_restored.open_windows(site.store, site.whole_backup[1]))
+        return site.open_windows
     wait_for(has_open_windows, PATIENCE_S, "no backup has an open window", interval=2)
 
 
@@ -119,7 +120,7 @@ def restored_backups_have_what_the_source_retains(site):
             for pool in site.pools.values():  # a policy of their own keeps the backup's retention from acting
                 store.call("PUT", f"pools/{pool.prefix}", pool.policy | ({} if pool.kind == "trigger" else {"retention": {"count": 1_000_000}}))
             done = restored.cli("restore", "--no-lambdas", "--timeout", 60, folder, status=None)
-            assert done.returncode == 0 or any(key in done.stderr for key in site.lost), done.stderr
+            assert done.returncode == 0 or any(site.reports_loss(done, key) for key in site.lost), done.stderr
             found = set(store.retained(key for key in keys_of(site) if key not in site.lost))
             none({version for version in retained if version.time <= at and version.key not in site.lost} - found, f"missing in {folder.name}")
             if store.document("holds")["holds"] or (site.hold and at == max(at for _, at in site.backups)):

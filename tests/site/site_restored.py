@@ -1,7 +1,8 @@
-"""Checks a store that was restored from a backup of the whole site, without history."""
+"""Checks a store that was restored from an image."""
 
 import re
 import struct
+from urllib.parse import quote
 
 from site_plan import SECOND
 from site_store import PATIENCE_S, Store, digest
@@ -34,19 +35,21 @@ def check_tokens(site, gateway):
     assert live.get("jobs/last").status == 403
 
 
-def open_windows(folder):
-    content = next(folder.glob("*.sluice")).read_bytes()
-    for match in re.finditer(b"window %d %d(?=weights/)" % (SECOND, SECOND), content):
-        start, size = TIMER_HEAD.unpack_from(content, match.start() - TIMER_HEAD.size)
-        yield content[match.end():match.end() + size].decode(), start
+def open_windows(store, at):
+    """Nothing if that time is gone: the state of lambdas keeps its history for only a minute."""
+    listing = store.call("GET", f"objects?prefix=_sluice/state/windows&limit=10000&at={at}", accept=(410,))
+    for each in listing.json.get("objects", ()):
+        timer = store.call("GET", f"objects/{quote(each['key'])}?at={at}", accept=(410,)).body
+        if match := re.search(b"window %d %d(?=weights/)" % (SECOND, SECOND), timer):
+            start, size = TIMER_HEAD.unpack_from(timer)
+            yield timer[match.end():match.end() + size].decode(), start
 
 
 def check_windows(site, store):
     """Each window that was open runs once, with the versions that it had at the backup and those of waiting events."""
-    folder, at = site.whole_backup
-    windows = sorted(open_windows(folder))
-    assert windows, "no window was open"
-    for key, start in windows:
+    _, at = site.whole_backup
+    assert site.open_windows, "no window was open"
+    for key, start in site.open_windows:
         count = sum(int(each["time_ns"]) <= at and 0 <= int(each["object_time_ns"]) - start < SECOND for each in site.store.history(key))
         count += sum(int(each["time_ns"]) > at and 0 <= int(each["object_time_ns"]) - start < SECOND for each in store.history(key))
         found = wait_for(lambda key=key, start=start: [text for text in store.texts(f"windows/{key}") if text.startswith(f"{start} ")], PATIENCE_S,

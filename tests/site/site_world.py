@@ -14,7 +14,7 @@ from lab import NO_TLS, PORT, At, Lab, Place
 from site_plan import Version, draw_pools
 from site_store import Store, digest
 from slow_disk import slow_disk
-from sluice_cli import run_cli
+from sluice_cli import AS_COPY, run_cli
 from token_tools import secured
 from waiting import wait_for
 
@@ -36,7 +36,8 @@ class Site(Lab):
         self.volatile_since = 0  # volatile pools may have lost what was written before
         self.frames_cut = 0
         self.backups = []  # (folder, time) of those that claimed to be complete
-        self.whole_backup = None  # the same, with tokens and mirrors and without history
+        self.whole_backup = None  # the same, of the image that is restored as it is
+        self.open_windows = []  # (key, start) at its time
         self.hold = None  # its time
         self.tokens = ()  # a live one and a revoked one
         self.errors = []  # of the background threads
@@ -136,15 +137,21 @@ class Site(Lab):
         for thread in self.threads:
             thread.join()
 
+    @staticmethod
+    def reports_loss(done, key):
+        """An image only counts its lost values."""
+        return key in done.stderr or "no replica could read" in done.stderr
+
     def back_up(self, whole=False):
         """Returns the error if the backup failed, which it may during a fault. Corrupt values alone must not end it."""
         folder = self.directory / f"backup{next(self.numbers)}"
         lost = set(self.lost)
-        done = self.cli("backup", *["--no-history"] * whole, folder, status=None)
+        is_image = whole or len(self.backups) % 2 == 1
+        done = self.cli("backup", *[AS_COPY] * (not is_image), folder, status=None)
         manifests = list(folder.glob("*.json"))
-        if done.returncode != 0 and not (manifests and any(key in done.stderr for key in set(self.lost))):
+        if done.returncode != 0 and not (manifests and any(self.reports_loss(done, key) for key in set(self.lost))):
             return done.stderr
-        assert all(done.returncode != 0 and key in done.stderr for key in lost), f"the backup does not report {lost}: {done.stderr}"
+        assert all(done.returncode != 0 and self.reports_loss(done, key) for key in lost), f"the backup does not report {lost}: {done.stderr}"
         made = folder, int(json.loads(manifests[0].read_text())["at_ns"])
         if whole:
             self.whole_backup = made

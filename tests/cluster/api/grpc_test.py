@@ -279,11 +279,12 @@ def test_holds_are_put_listed_and_deleted():
             each.holds.Put(pb.PutHoldRequest(**bad), timeout=20)
 
 
-def test_a_backup_comes_back_into_an_empty_store():
+@pytest.mark.parametrize("no_image", [False, True], ids=["image", "copy"])
+def test_a_backup_comes_back_into_an_empty_store(no_image):
     each = client()
     for n in range(30):
         each.put(f"backup/{n % 20}", str(n).encode() * 100_000)
-    parts = list(each.store.Backup(pb.BackupRequest(), timeout=60))
+    parts = list(each.store.Backup(pb.BackupRequest(no_image=no_image), timeout=60))
     with Empty(nodes=1) as cluster:
         other = Client(f"127.0.0.1:{cluster.grpc_port}")
         done = other.store.Restore(iter(parts), timeout=60)
@@ -293,12 +294,12 @@ def test_a_backup_comes_back_into_an_empty_store():
         with fails((CODE.INVALID_ARGUMENT, "invalid_argument"), "is truncated"):
             other.store.Restore(iter(parts[:-1]), timeout=60)
         other.put("backup/3", b"another")
-        later = list(each.store.Backup(pb.BackupRequest(history=True), timeout=60))
+        later = list(each.store.Backup(pb.BackupRequest(no_image=no_image), timeout=60))
         with fails((CODE.FAILED_PRECONDITION, "conflict"), "has data from another backup"):
             other.store.Restore(iter(later), timeout=60)
 
 
-@pytest.mark.parametrize("options", [{}, {"no_history": True}], ids="-".join)
+@pytest.mark.parametrize("options", [{}, {"no_image": True}, {"no_history": True}], ids="-".join)
 def test_a_restore_keeps_the_gap_of_a_key_that_retention_removed(options):
     with Empty(nodes=1, sluiced_options=("--history-ms-min", "200")) as source, Empty(nodes=1) as target:
         each, other = (Client(f"127.0.0.1:{cluster.grpc_port}") for cluster in (source, target))

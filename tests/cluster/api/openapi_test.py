@@ -341,7 +341,7 @@ def backups(port):
     call(port, "GET", "/v1/backup?whole_site=true&lambdas=true&tokens=true&mirrors=true", 200)
     call(port, "PUT", "/v1/pools/old", 200, b"{}", JSON)
     call(port, "PUT", "/v1/objects/old/x", 201, b"x")
-    _, _, body = call(port, "GET", "/v1/backup?history=true", 200)
+    _, _, body = call(port, "GET", "/v1/backup?image=false", 200)
     call(port, "POST", "/v1/restore?cut=0", 409, blocks(body)[0])
     with Empty(nodes=1) as target:
         run = f"until={time.time_ns()}&backup={body[16:32].hex()}"

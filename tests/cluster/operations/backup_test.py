@@ -11,7 +11,7 @@ import time
 
 import pytest
 from harness import Cluster, Empty, Writers
-from sluice_cli import FAILURE, start_cli
+from sluice_cli import AS_COPY, FAILURE, start_cli
 
 
 TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
@@ -58,14 +58,14 @@ def compare(source, target, times):
 
 
 @pytest.mark.deep
-def test_a_history_and_its_increments_under_load_come_back_into_clusters_of_other_sizes():
+def test_a_history_and_its_increments_under_load_come_back_into_clusters_of_other_sizes(backup_kind):
     with tempfile.TemporaryDirectory() as folder, Cluster(nodes=3) as source:
         policy(source, "w1", 3)
         times = []
         with Writers(source, count=3, keys=20):
             time.sleep(1)
             source.http().put("gone", b"soon", Sluice_Object_Time="2020-01-01T00:00:00Z", Content_Type="text/x-odd", traceparent=TRACEPARENT)
-            for arguments in (("--history",), ("--since", folder), ("--since", folder)):
+            for arguments in (backup_kind, ("--since", folder), ("--since", folder)):
                 made = json.loads(source.cli("backup", *arguments, folder, "--json", text=False).stdout)
                 times.append(int(made["at_ns"]))
                 source.http().call("DELETE", "/v1/objects/gone")
@@ -132,11 +132,11 @@ def test_a_cut_comes_back_through_a_pipe_and_what_was_before_it_is_gone():
         for query in ("?version=1", f"?at={first}"):
             assert found.get("k8", query).status == 410, query
         assert found.call("GET", f"/v1/objects?at={first}").status == 410 and found.get("k8", "?version=99").status == 404
-        again = json.loads(target.cli("backup", "--history", tempfile.mkdtemp(dir=target.directory), "--json", text=False).stdout)
+        again = json.loads(target.cli("backup", AS_COPY, tempfile.mkdtemp(dir=target.directory), "--json", text=False).stdout)
         assert again["cut_ns"] != "0" and int(at) > int(again["cut_ns"])
 
 
-def test_what_one_pool_drops_takes_no_history_from_the_others():
+def test_what_one_pool_drops_takes_no_history_from_the_others(backup_kind):
     with tempfile.TemporaryDirectory() as folder, Cluster(nodes=1, sluiced_options=("--history-ms-min", 1000)) as source, Empty(nodes=1) as target:
         http = source.http()
         assert http.call("PUT", "/v1/pools/few", b'{"shards":2,"retention":{"count":2}}', Content_Type="application/json").status == 200
@@ -149,7 +149,7 @@ def test_what_one_pool_drops_takes_no_history_from_the_others():
             return http.get("few/key", "?version=1").status == 410
 
         source.wait_for(has_dropped, 20, "nothing was dropped")
-        source.cli("backup", "--history", folder)
+        source.cli("backup", *backup_kind, folder)
         target.cli("restore", folder)
         target.cli("restore", folder)
         there = target.http()
@@ -164,7 +164,7 @@ def test_an_increment_replaces_a_pool_that_lost_its_memory():
         http = cluster.http()
         assert http.call("PUT", "/v1/pools/fast", b'{"kind":"volatile","shards":1}', Content_Type="application/json").status == 200
         cluster.wait_for(lambda: http.put("fast/key", b"old").status in (200, 201), 10, "the volatile pool takes no writes")
-        before = json.loads(cluster.cli("backup", folder, "--json", text=False).stdout)["at_ns"]
+        before = json.loads(cluster.cli("backup", AS_COPY, folder, "--json", text=False).stdout)["at_ns"]
         cluster.nodes[1].kill(signal.SIGKILL)
         cluster.nodes[1].start()
         cluster.wait_for(lambda: cluster.http(5).put("fast/key", b"new").status in (200, 201), 20, "the volatile pool takes no writes")
@@ -176,11 +176,11 @@ def test_an_increment_replaces_a_pool_that_lost_its_memory():
         cluster.cli("backup", "--verify", folder)
 
 
-def test_what_is_damaged_or_missing_is_named_and_nothing_is_restored():
+def test_what_is_damaged_or_missing_is_named_and_nothing_is_restored(backup_kind):
     with tempfile.TemporaryDirectory() as folder, Cluster(nodes=1) as cluster, Empty(nodes=1) as target:
         for number in range(3):
             cluster.http().put("farm/cow", str(number).encode())
-            cluster.cli("backup", *(("--since", folder) if number else ()), folder)
+            cluster.cli("backup", *(("--since", folder) if number else backup_kind), folder)
         first, second, third = files_of(folder)
         whole = first.read_bytes()
         for place in (3, 70, len(whole) // 2, len(whole) - 1):
@@ -198,12 +198,12 @@ def test_what_is_damaged_or_missing_is_named_and_nothing_is_restored():
 
 
 @pytest.mark.long
-def test_a_restore_that_was_killed_is_gone_on_with():
+def test_a_restore_that_was_killed_is_gone_on_with(backup_kind):
     with tempfile.TemporaryDirectory() as folder, Cluster(nodes=3) as source, Empty(nodes=3) as target:
         value = b"x" * 50000
         for number in range(400):
             source.http().put(f"k{number % 50}", value + str(number).encode())
-        made = json.loads(source.cli("backup", "--history", folder, "--json", text=False).stdout)
+        made = json.loads(source.cli("backup", *backup_kind, folder, "--json", text=False).stdout)
         for pause in (0.1, 0.2):
             child = start_cli("restore", folder, url=target.url, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             time.sleep(pause)
@@ -219,7 +219,7 @@ def test_a_node_that_missed_a_restore_does_not_answer_for_its_times():
     with tempfile.TemporaryDirectory() as folder:
         with Cluster(nodes=1) as source:
             times = [source.http().put("farm/cow", value).json["time_ns"] for value in (b"calf", b"cow")]
-            source.cli("backup", "--history", folder)
+            source.cli("backup", AS_COPY, folder)
         with Empty(nodes=3) as target:
 
             def read(time_ns):

@@ -96,11 +96,11 @@ def replace_store(cluster):
     cluster.start()
 
 
-def test_tokens_from_before_a_restore_are_refused(stubs, tmp_path):
+def test_tokens_from_before_a_restore_are_refused(stubs, tmp_path, backup_kind):
     with Empty(nodes=1) as cluster:
         http, port = cluster.http(), cluster.http_port
         http.put("farm/saved", b"saved")
-        run_cli("backup", tmp_path / "backups", url=f"http://127.0.0.1:{port}")
+        run_cli("backup", *backup_kind, tmp_path / "backups", url=f"http://127.0.0.1:{port}")
         watch = Watch(port, "prefix=farm/")
         old, pages = write_and_keep_tokens(http, "farm")
         watch.next()

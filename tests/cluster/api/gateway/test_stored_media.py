@@ -106,10 +106,10 @@ def test_a_volatile_put_is_not_durable(shared_store, stubs, tmp_path):
     assert "in memory only" in run_cli("put", "memory/a", tmp_path / "a", "--ack", "persisted", url=f"http://127.0.0.1:{port}").stderr
 
 
-def test_a_backup_keeps_the_encoding(tmp_path):
+def test_a_backup_keeps_the_encoding(tmp_path, backup_kind):
     with Empty(nodes=1) as source, Empty(nodes=1) as target:
         source.http().put("a", PACKED, **GZIP)
-        run_cli("backup", tmp_path / "backups", url=source.url)
+        run_cli("backup", *backup_kind, tmp_path / "backups", url=source.url)
         run_cli("restore", tmp_path / "backups", url=target.url)
         restored = target.http().get("a")
         assert (restored.headers["Content-Type"], restored.headers["Content-Encoding"], restored.body) == ("application/json", "gzip", PACKED)

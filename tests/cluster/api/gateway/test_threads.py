@@ -107,7 +107,7 @@ def test_an_upload_continues_on_other_threads(threaded):
 def test_the_steps_of_a_restore_may_come_to_different_threads():
     with Cluster(nodes=1) as source:
         assert all(source.http().put(f"farm/{i}", b"moo").status == 201 for i in range(20))
-        stream = source.http().call("GET", "/v1/backup?history=true").body
+        stream = source.http().call("GET", "/v1/backup?image=false").body
     with Empty(nodes=1) as target, gateway(target, "--threads", THREADS) as process:
         clients = itertools.cycle(one_client_per_thread(process.port))
         backup = f"backup={stream[16:32].hex()}"

@@ -99,7 +99,7 @@ def test_a_new_filter_does_not_apply_to_earlier_versions_after_a_crash():
         assert seen_until(cluster, "wider", "2") == {"2"}
 
 
-def test_the_filter_follows_uploads_rollbacks_and_backups(tmp_path):
+def test_the_filter_follows_uploads_rollbacks_and_backups(tmp_path, backup_kind):
     with Empty(nodes=1) as cluster:
         install(cluster, "moved", label="key=a")
         install(cluster, "moved", label="key=b")
@@ -107,7 +107,7 @@ def test_the_filter_follows_uploads_rollbacks_and_backups(tmp_path):
         put(cluster.http(), "moved", 2, "key=b")
         assert seen_until(cluster, "moved", "2") == {"2"}
         cluster.cli("lambda", "rollback", "moved")
-        cluster.cli("backup", tmp_path)
+        cluster.cli("backup", *backup_kind, tmp_path)
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path)
         put(restored.http(), "moved", 3, "key=b")

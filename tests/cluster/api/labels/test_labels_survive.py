@@ -33,7 +33,7 @@ def contents(cluster):
 
 
 @pytest.mark.parametrize("large", [False, pytest.param(True, marks=pytest.mark.deep)])
-def test_labels_survive_restarts_and_a_restore(tmp_path, large):
+def test_labels_survive_restarts_and_a_restore(tmp_path, large, backup_kind):
     with Mixed(nodes=1) as cluster:
         cluster.wait_level(LEVEL)
         fill(cluster, large)
@@ -44,7 +44,7 @@ def test_labels_survive_restarts_and_a_restore(tmp_path, large):
             cluster.nodes[1].start()
             cluster.wait_ready()
             assert contents(cluster) == before
-        cluster.cli("backup", tmp_path / "backup", "--history")
+        cluster.cli("backup", tmp_path / "backup", *backup_kind)
     with Empty(nodes=1) as cluster:
         cluster.wait_for(lambda: cluster.status()["level"] == LEVEL, 30, "the cluster level does not rise")
         cluster.cli("restore", tmp_path / "backup")

@@ -10,6 +10,7 @@ from subprocess import PIPE
 import pytest
 import sluice
 from delivery_kit import Feeder, kill_leader, pool, put, status, upload, wait_status
+from backup_tools import WRITERS, writer_build
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
 from relay import Relay
@@ -285,8 +286,19 @@ def test_a_range_does_not_hide_an_unfinished_backfill_in_order(cluster, tmp_path
 
 
 @pytest.mark.deep
-def test_after_a_restore_a_cancellation_says_how_to_stop_the_rest(tmp_path):
+def test_a_backfill_can_be_cancelled_after_a_restore(tmp_path):
     with Cluster(nodes=1) as source, Empty(nodes=1) as target:
+        start_stuck_range(source, tmp_path, "rest")
+        source.cli("backup", tmp_path / "backup")
+        target.cli("restore", tmp_path / "backup")
+        assert target.cli("lambda", "cancel-backfill", "rest").stderr == ""
+        wait_status(target, "rest", lambda now: now["queued"] == 0)
+        put(target, "rest/a", b"new")
+        assert runs(target, 1, "rest", 2) == [5, 7]
+
+
+def test_after_a_restore_from_0_7_0_a_cancellation_says_how_to_stop_the_rest(released_7, tmp_path):
+    with Cluster(nodes=1).use(released_7) as source, Empty(nodes=1) as target:
         start_stuck_range(source, tmp_path, "rest")
         source.cli("backup", tmp_path / "backup")
         assert source.cli("lambda", "cancel-backfill", "rest").stderr == ""
@@ -300,8 +312,9 @@ def test_after_a_restore_a_cancellation_says_how_to_stop_the_rest(tmp_path):
 
 @pytest.mark.deep
 @pytest.mark.parametrize("manifest", [{}, {"in_order": False}])
-def test_a_plain_backfill_keeps_the_waiting_events_of_a_restore(tmp_path, manifest):
-    with Cluster(nodes=1) as source, Empty(nodes=1) as target, Empty(nodes=1) as third:
+@pytest.mark.parametrize("writer", WRITERS)
+def test_a_plain_backfill_keeps_the_waiting_events_of_a_restore(request, tmp_path, manifest, writer):
+    with Cluster(nodes=1).use(writer_build(request, writer)) as source, Empty(nodes=1) as target, Empty(nodes=1) as third:
         install(source, tmp_path, "rest", 1, stuck="old")
         put(source, "rest/a", b"old")
         source.cli("backup", tmp_path / "backup")

@@ -430,14 +430,14 @@ def test_a_new_leader_runs_nothing_until_the_withdrawals_of_the_last_have_expire
 
 
 @pytest.mark.long
-def test_a_restore_starts_it_again_and_restored_versions_can_be_replaced(tmp_path: Path) -> None:
+def test_a_restore_starts_it_again_and_restored_versions_can_be_replaced(tmp_path: Path, backup_kind: tuple[str, ...]) -> None:
     raw, frames = {n: 100 * n for n in range(0, 40, 4)}, {n: n for n in range(1, 40, 3)}
     with Cluster(nodes=1) as cluster:
         site = Site(cluster, tmp_path, "back")
         pipeline(site, raw, frames)
         site.set("detect", "--from", "0", "--replace", "--no-wait", factor=3, pause=0.3)
         wait_status(cluster, "back-detect", lambda now: now["backfill"]["replace"]["phase"] == "running")
-        cluster.cli("backup", "--history", tmp_path / "all.sluice")
+        cluster.cli("backup", *backup_kind, tmp_path / "all.sluice")
     with Empty(nodes=1) as cluster:
         site = Site(cluster, tmp_path, "back")
         cluster.cli("restore", tmp_path / "all.sluice")

@@ -9,6 +9,7 @@ import sys
 import pytest
 from bundle_kit import ask, folder, lambda_files, refused, status, stored_wheels, unpacked, wheel, works
 from harness import Empty
+from sluice_cli import AS_COPY
 
 pytestmark = pytest.mark.deep
 VERSION = "load('model').VERSION"
@@ -24,7 +25,7 @@ def chunk(version):
 
 
 @pytest.mark.long
-def test_signatures_canaries_rollbacks_and_backups_cover_the_wheels(tmp_path):
+def test_signatures_canaries_rollbacks_and_backups_cover_the_wheels(tmp_path, backup_kind):
     first, second = release(tmp_path, "1", max_hops=7), release(tmp_path, "2")
     key = first / "release.key"
     subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
@@ -47,10 +48,10 @@ def test_signatures_canaries_rollbacks_and_backups_cover_the_wheels(tmp_path):
         works(store, "lambda", "put", second, "--sign", key, "--canary", 0.5)
         store.wait_for(lambda: status(store, "app")["canary"]["state"] == "active", 60, "the canary is not active")
         assert {ask(store, "app", VERSION) for _ in range(24)} == {"1", "2"}
-        works(store, "backup", tmp_path / "backups")
+        works(store, "backup", *backup_kind, tmp_path / "backups")
         works(store, "backup", "--verify", tmp_path / "backups")
         works(store, "rm", chunk("2"))
-        assert "lacks model-2-py3-none-any.whl of lambda app" in refused(store, "backup", tmp_path / "incomplete")
+        assert "lacks model-2-py3-none-any.whl of lambda app" in refused(store, "backup", AS_COPY, tmp_path / "incomplete")
     with Empty(nodes=1) as target:
         works(target, "restore", tmp_path / "backups")
         target.wait_for(lambda: status(target, "app")["canary"]["state"] == "active", 60, "the canary is not active")
@@ -99,7 +100,7 @@ def test_a_restore_does_not_hold_the_wheels_in_memory(tmp_path, monkeypatch):
     large = wheel("large", "1", {"large/weights": random.Random(1).randbytes(96 << 20)})
     with Empty(nodes=1) as store:
         works(store, "lambda", "put", folder(tmp_path / "app", {**lambda_files("app"), **large}))
-        works(store, "backup", tmp_path / "backups")
+        works(store, "backup", AS_COPY, tmp_path / "backups")
     with Empty(nodes=1) as target:
         monkeypatch.setenv("TMPDIR", str(tmp_path / "absent"))
         assert "wheels cannot be kept in" in refused(target, "restore", tmp_path / "backups")

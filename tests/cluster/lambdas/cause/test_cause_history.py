@@ -9,11 +9,12 @@ from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
 from mixed import Released, upgrade
 from reads_kit import put
+from sluice_cli import AS_COPY
 
 pytestmark = pytest.mark.deep
 
 
-def test_a_restart_keeps_causes_but_not_volatile_events_and_a_restore_keeps_none(tmp_path):
+def test_a_restart_keeps_causes_but_not_volatile_events_and_only_an_image_has_them(tmp_path):
     with Cluster(nodes=1) as cluster:
         client = cluster.http()
         pool(cluster, "in/memory", kind="volatile", replicas=1)
@@ -30,7 +31,12 @@ def test_a_restart_keeps_causes_but_not_volatile_events_and_a_restore_keeps_none
             check(client, key, 1, "copy", "none/")
         lost = cause(client, "out/lost")
         assert (lost["lambda"], lost["event"]) == ("copy", None) and "lost its memory" in lost["reason"]
-        cluster.cli("backup", tmp_path / "backup")
+        cluster.cli("backup", AS_COPY, tmp_path / "backup")
+        cluster.cli("backup", tmp_path / "image")
+    with Empty(nodes=1) as cluster:
+        cluster.cli("restore", tmp_path / "image")
+        for key in ("out/long", "out/new"):
+            check(cluster.http(), key, 1, "copy", "none/")
     with Empty(nodes=1) as cluster:
         done = cluster.cli("restore", tmp_path / "backup", status=None)
         assert done.returncode == 0, done.stderr

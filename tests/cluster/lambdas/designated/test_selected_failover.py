@@ -72,14 +72,14 @@ def selectors(cluster):
 
 
 @pytest.mark.deep
-def test_a_restore_keeps_selectors_or_drops_them_on_request(tmp_path):
+def test_a_restore_keeps_selectors_or_drops_them_on_request(tmp_path, backup_kind):
     with Designated("disk=ssd,gpu=a100") as cluster:
         assert cluster.put_pool("fast", selector="disk=ssd", replicas=1, shards=1).status == 200
         put(cluster.http(), "fast/a", b"1")
         install_lambda(cluster, "tally", TALLY, isolation="process", selector="gpu")
         graph = {"vertices": [{"name": "far", "prefix": "in/", "lambda": "tally", "selector": "gpu=a100"}], "edges": []}
         assert cluster.http().call("PUT", "/v1/graphs/g", json.dumps(graph), Content_Type="application/json", Sluice_Timeout="30s").status == 200
-        cluster.cli("backup", tmp_path / "farm")
+        cluster.cli("backup", *backup_kind, tmp_path / "farm")
     with empty_cluster("disk=ssd,gpu=a100") as target:
         done = target.cli("restore", tmp_path / "farm", status=None)
         assert done.returncode == 0, done.stderr
@@ -101,13 +101,13 @@ def chunk_holders(cluster):
 
 
 @pytest.mark.deep
-def test_the_chunks_of_a_large_value_follow_the_selector_also_in_a_restore(tmp_path):
+def test_the_chunks_of_a_large_value_follow_the_selector_also_in_a_restore(tmp_path, backup_kind):
     large = bytes(65 << 20)
     with Designated("disk=hdd", "disk=ssd", "disk=hdd") as cluster:
         assert cluster.put_pool("fast", selector="disk=ssd", replicas=1, shards=1).status == 200
         put(cluster.http(), "fast/a", large)
         assert chunk_holders(cluster) == {2}
-        cluster.cli("backup", tmp_path / "farm")
+        cluster.cli("backup", *backup_kind, tmp_path / "farm")
     with empty_cluster("disk=ssd", "disk=hdd", "disk=hdd") as target:
         done = target.cli("restore", tmp_path / "farm", status=None)
         assert done.returncode == 0, done.stderr
@@ -116,10 +116,10 @@ def test_the_chunks_of_a_large_value_follow_the_selector_also_in_a_restore(tmp_p
 
 
 @pytest.mark.deep
-def test_a_restore_gives_the_root_pool_its_selector(tmp_path):
+def test_a_restore_gives_the_root_pool_its_selector(tmp_path, backup_kind):
     with Designated(*["disk=ssd"] * 3) as cluster:
         assert cluster.put_pool("%2F", selector="disk=ssd").status == 200
-        cluster.cli("backup", tmp_path / "farm")
+        cluster.cli("backup", *backup_kind, tmp_path / "farm")
     with empty_cluster(*["disk=ssd"] * 3) as target:
         target.cli("restore", tmp_path / "farm")
         assert target.http().call("GET", "/v1/pools/%2F").json["selector"] == "disk=ssd"

@@ -194,7 +194,7 @@ def test_a_pin_survives_a_swap_retention_failovers_and_upgrades(tmp_path):
 
 
 @pytest.mark.deep
-def test_parked_events_keep_their_pins_in_a_backup(tmp_path):
+def test_parked_events_keep_their_pins_in_a_backup(tmp_path, backup_kind):
     with Empty(nodes=1) as source:
         camera = Camera(source, "kept", tmp_path)
         camera.record(None, None, "a", "b", "c")
@@ -202,7 +202,7 @@ def test_parked_events_keep_their_pins_in_a_backup(tmp_path):
         camera.record(None)
         source.cli("lambda", "replay", "kept", f"{camera.key}@2", "--pin", "kept/model@2")
         assert [each.get("pins") for each in camera.parked(3)] == [{camera.model: 1}, {camera.model: 2}, None]
-        source.cli("backup", "--history", tmp_path / "backup")
+        source.cli("backup", *backup_kind, tmp_path / "backup")
     with Empty(nodes=1) as camera.cluster:
         camera.cluster.cli("restore", tmp_path / "backup")
         camera.upload()

@@ -14,6 +14,7 @@ from harness import BUILD, Cluster, Empty
 from lambda_upload import upload_lambda
 from resources_kit import ISOLATIONS, PATIENCE_S, compile_probe, devices, fresh_name, log_until, put, settles, status
 from resources_kit import Lambda as Probe
+from sluice_cli import AS_COPY
 
 MIB = 1 << 20
 TURNS = "memory cannot hold both versions, so they take turns"
@@ -204,7 +205,7 @@ def test_the_previous_version_serves_after_a_restart_until_the_takeover(nodes: i
 @pytest.mark.deep
 @pytest.mark.long_variants("graph", "switched")
 @pytest.mark.parametrize("kind", ["lambda", "graph", "switched"])
-def test_the_previous_version_serves_after_a_restore_until_the_takeover(kind: str, tmp_path: pathlib.Path) -> None:
+def test_the_previous_version_serves_after_a_restore_until_the_takeover(kind: str, tmp_path: pathlib.Path, backup_kind: tuple[str, ...]) -> None:
     with Cluster(nodes=1) as first:
         site = Site(first, tmp_path, pool={"shards": 1})
         graph = {"vertices": [{"name": "run", "prefix": f"{site.name}/in/", "lambda": site.name}]}
@@ -219,9 +220,9 @@ def test_the_previous_version_serves_after_a_restore_until_the_takeover(kind: st
             assert site.client.call("PUT", "/v1/graphs/g", json.dumps(graph), Content_Type="application/json").status < 300
         name = site.name if kind == "lambda" else "g.run"
         log_until(first, name, "version 2 cannot take over, so the previous one serves")
-        first.cli("backup", tmp_path / "all.sluice")
+        first.cli("backup", *backup_kind, tmp_path / "all.sluice")
     with Empty(nodes=1) as second:
-        assert f"lambda {name} had not taken over" in second.cli("restore", tmp_path / "all.sluice").stderr
+        assert (f"lambda {name} had not taken over" in second.cli("restore", tmp_path / "all.sluice").stderr) == bool(backup_kind)
         site.cluster, site.client = second, second.http()
         second.wait_for(lambda: "cannot take over" in (status(second, name)["error"] or ""), PATIENCE_S, "the new code is not refused")
         assert site.ask()[:3] == ["a", "a1", 1]
@@ -232,8 +233,8 @@ def test_the_previous_version_serves_after_a_restore_until_the_takeover(kind: st
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("waits", [False, True])
-def test_a_restore_of_two_stages_of_which_one_has_taken_the_new_code(waits: bool, tmp_path: pathlib.Path) -> None:
+@pytest.mark.parametrize(("waits", "options"), [(False, [AS_COPY]), (True, [])], ids=["copy", "image"])
+def test_a_restore_of_two_stages_of_which_one_has_taken_the_new_code(waits: bool, options: list[str], tmp_path: pathlib.Path) -> None:
     with Cluster(nodes=1) as first:
         site, other = Site(first, tmp_path), Site(first, tmp_path)
         put(site.client, site.key, "a1")
@@ -249,14 +250,14 @@ def test_a_restore_of_two_stages_of_which_one_has_taken_the_new_code(waits: bool
         if waits:
             first.cli("lambda", "disable", f"g.{other.name}")
             other.send()
-        first.cli("backup", tmp_path / "all.sluice")
+        first.cli("backup", *options, tmp_path / "all.sluice")
     with Empty(nodes=1) as second:
-        told = second.cli("restore", tmp_path / "all.sluice").stderr
+        second.cli("restore", tmp_path / "all.sluice")
         for each in site, other:
             each.cluster, each.client = second, second.http()
         if waits:
             second.cli("lambda", "enable", f"g.{other.name}")
-            assert "it parks events until you put its model" in told and other.result(other.sent)[0] == "bc"
+            assert site.ask()[0] == "ac" and other.result(other.sent)[0] == "bc"
         else:
             assert site.ask()[0] == "ac"
             settles(lambda: other.ask()[0], "bc")

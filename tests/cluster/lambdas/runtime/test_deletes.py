@@ -121,10 +121,10 @@ def test_a_parked_delete_is_not_replayed_to_a_lambda_that_no_longer_asks(cluster
 
 
 @pytest.mark.deep
-def test_a_backup_keeps_both_choices(tmp_path):
+def test_a_backup_keeps_both_choices(tmp_path, backup_kind):
     with Cluster(nodes=1) as source, Empty(nodes=1) as target:
         install(source, "plain")
         install(source, "asking", deletes=True)
-        source.cli("backup", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         target.cli("restore", tmp_path)
         assert [lambda_status(target, name)["deletes"] for name in ("plain", "asking")] == [False, True]

@@ -10,6 +10,7 @@ from delivery_kit import wait_idle, wait_status
 from grpc_stubs import pb
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
+from sluice_cli import AS_COPY
 
 import sluice
 
@@ -104,7 +105,7 @@ def test_mirrors_and_backups_carry_the_marks(cluster: Cluster, tmp_path: Path, k
         for key in "push/a", "pull/a":
             expect(target, key, [10, 2, 30], FULL[kind])
         assert "warning" not in cluster.cli("mirror", "show", name).stdout
-        target.cli("backup", "--history", tmp_path / "backup")
+        target.cli("backup", AS_COPY, tmp_path / "backup")
         cluster.cli("mirror", "rm", name)
     with Empty(nodes=1) as restored:
         restored.cli("restore", tmp_path / "backup")

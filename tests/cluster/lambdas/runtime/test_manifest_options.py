@@ -123,7 +123,7 @@ def test_a_vertex_overrides_its_graph_and_the_graph_its_lambda(cluster, source):
 
 
 @pytest.mark.deep
-def test_a_restore_keeps_options_and_identities_and_repeats_no_backfill(source, tmp_path):
+def test_a_restore_keeps_options_and_identities_and_repeats_no_backfill(source, tmp_path, backup_kind):
     def definitions(store):
         return {each["name"]: (options(each), each["identity"]) for each in store.http().call("GET", "/v1/lambdas").json["lambdas"]}
 
@@ -131,7 +131,7 @@ def test_a_restore_keeps_options_and_identities_and_repeats_no_backfill(source, 
         store.http().put("in/x", b"1")
         works(store, "lambda", "put", source, *FLAGS, "--from", "-1h")
         assert send(store, "PUT", "/v1/graphs/g", {"vertices": graph("copy", batch=3, **{"from": 1})["vertices"]}).status == 200
-        works(store, "backup", tmp_path / "backups")
+        works(store, "backup", *backup_kind, tmp_path / "backups")
         wanted = definitions(store)
     with Empty(nodes=1) as target:
         works(target, "restore", tmp_path / "backups")

@@ -119,7 +119,7 @@ def test_renames_under_load_neither_repeat_nor_lose_an_event():
 
 
 @pytest.mark.deep
-def test_a_restore_brings_back_a_renamed_lambda(tmp_path):
+def test_a_restore_brings_back_a_renamed_lambda(tmp_path, backup_kind):
     with Cluster(nodes=1) as source:
         install_lambda(source, "old", COUNTER, config={"root": "r"})
         put(source.http(), "r/in/a", b"")
@@ -129,8 +129,10 @@ def test_a_restore_brings_back_a_renamed_lambda(tmp_path):
         parked(source, "new")
         act(source, "new", "disable")
         put(source.http(), "r/in/waiting", b"")
-        source.cli("backup", tmp_path / "backup")
+        source.cli("backup", *backup_kind, tmp_path / "backup")
     with Empty(nodes=1) as target:
         target.cli("restore", tmp_path / "backup")
         act(target, "new", "enable")
+        if backup_kind:  # a copy of versions has no waiting events
+            put(target.http(), "r/in/waiting", b"")
         assert counted(target, "r", 2) == ["r/in/a", "r/in/waiting"] and parked(target, "new")["key"] == "r/in/bad"

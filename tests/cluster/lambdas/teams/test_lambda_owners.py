@@ -230,7 +230,7 @@ def test_a_team_has_the_graphs_of_its_own_lambdas(teams):
 
 
 @pytest.mark.deep
-def test_restores_keep_the_parked_events_of_a_reused_name_apart(tmp_path):
+def test_restores_keep_the_parked_events_of_a_reused_name_apart(tmp_path, backup_kind):
     def parked(caller, count):
         status = caller.show_when("reused", lambda now: len(now.get("parked_events", ())) >= count)
         return sorted(each["key"] for each in status["parked_events"])
@@ -241,25 +241,25 @@ def test_restores_keep_the_parked_events_of_a_reused_name_apart(tmp_path):
             source[team].install("reused", config={"watch": f"{team}/poison/*", "into": f"{other}/"})
             source.put(f"{team}/poison/x")
             assert parked(source[team], 1) == [f"{team}/poison/x"]
-        assert source["root"].cli("backup", tmp_path / "0").returncode == 0
+        assert source["root"].cli("backup", *backup_kind, tmp_path / "0").returncode == 0
     for generation in 0, 1:
         with Teams() as target:
             done = target["root"].cli("restore", tmp_path / str(generation))
             assert done.returncode == 0, done.stderr
             assert parked(target["root"], 2) == ["a/poison/x", "b/poison/x"]
             assert parked(target["a"], 1) == ["a/poison/x"]
-            assert target["root"].cli("backup", tmp_path / str(generation + 1)).returncode == 0
+            assert target["root"].cli("backup", *backup_kind, tmp_path / str(generation + 1)).returncode == 0
             assert target["a"].call("POST", "/v1/lambdas/reused/skip").json["events"] == 1
 
 
 @pytest.mark.deep
-def test_permissions_survive_backup_and_restore(tmp_path):
+def test_permissions_survive_backup_and_restore(tmp_path, backup_kind):
     narrow = {"owner": "a/", "read": ["a/in/"], "write": ["a/out/"]}
     with Teams() as source:
         source["a"].install("kept", config={**A, "get": "shared/x"}, permissions=narrow)
         assert source["a"].call("PUT", "/v1/graphs/line", graph("kept", {**A, "into": "a/out/staged-"})).status == 200
         assert source["a"].upload("kept", config=A, canary=0.000001, permissions=None).status == 201
-        done = source["root"].cli("backup", tmp_path / "backup")
+        done = source["root"].cli("backup", *backup_kind, tmp_path / "backup")
         assert done.returncode == 0, done.stderr
     with Teams() as target:
         done = target["root"].cli("restore", tmp_path / "backup")

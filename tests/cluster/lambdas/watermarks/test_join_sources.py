@@ -7,6 +7,7 @@ import time
 
 import pytest
 from delivery_kit import kill_leader, wait_status
+from backup_tools import WRITERS, writer_build
 from harness import Cluster, Empty
 from lambda_kit import value
 from waiting import wait_for
@@ -89,7 +90,7 @@ def test_a_restored_event_waits_for_the_rest_of_its_join(tmp_path):
         at = farm.now() + S
         farm.write("weights/scale", 1, at)
         farm.write("cams/gate", 1, at)
-        cluster.cli("backup", "--no-history", tmp_path / "backup")
+        cluster.cli("backup", tmp_path / "backup")
     with Empty(nodes=1) as cluster:
         cluster.cli("restore", tmp_path / "backup")
         farm.cluster, farm.client = cluster, cluster.http()
@@ -133,8 +134,9 @@ def test_a_source_that_is_renamed_goes_on_reporting(store, tmp_path):
 
 
 @pytest.mark.deep
-def test_a_restore_does_not_wait_for_the_sources_that_its_joins_and_windows_wait_for(tmp_path):
-    with Cluster(nodes=1) as cluster:
+@pytest.mark.parametrize("writer", WRITERS)
+def test_a_restore_does_not_wait_for_the_sources_that_its_joins_and_windows_wait_for(request, tmp_path, writer):
+    with Cluster(nodes=1).use(writer_build(request, writer)) as cluster:
         farm = Farm(cluster, tmp_path, weights={**BRIDGE, "retention": {"age": "30d"}})
         join, window = farm.join(), farm.window("weights/scale", "totals/scale")
         at = farm.cow(1, scale="weights/scale")
@@ -143,7 +145,7 @@ def test_a_restore_does_not_wait_for_the_sources_that_its_joins_and_windows_wait
         cluster.cli("backup", "--history", tmp_path / "backup")
     with Empty(nodes=1) as cluster:
         told = cluster.cli("restore", tmp_path / "backup").stderr
-        assert "start those right after this restore" in told and "perhaps" not in told, told
+        assert ("start those right after this restore" in told) == (writer != "image") and "perhaps" not in told, told
         farm.cluster, farm.client = cluster, cluster.http()
         farm.write("weights/scale", 2, at)
         farm.report("bridge", at + S // 10)

@@ -59,10 +59,10 @@ def test_the_first_result_of_a_new_stage_marks_the_join_that_went_on(store, tmp_
 
 
 @pytest.mark.deep
-def test_a_restore_keeps_the_mark(store, tmp_path):
+def test_a_restore_keeps_the_mark(store, tmp_path, backup_kind):
     farm, join = miss_the_first_result(store, tmp_path)
     commands = advice(store, join)
-    store.cli("backup", "--history", tmp_path / "all.sluice")
+    store.cli("backup", *backup_kind, tmp_path / "all.sluice")
     with Empty(nodes=1) as other:
         other.cli("restore", tmp_path / "all.sluice")
         assert advice(other, join) == commands

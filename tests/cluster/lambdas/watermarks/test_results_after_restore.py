@@ -6,10 +6,12 @@ from pathlib import Path
 
 import pytest
 from delivery_kit import put, wait_idle, wait_status
+from backup_tools import WRITERS, writer_build
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S, value
 from lambda_upload import install_lambda
 from mixed import Released
+from sluice_cli import AS_COPY
 from watermarks_kit import Farm, S
 
 import sluice
@@ -55,7 +57,7 @@ def results(cluster: Cluster, key: str, count: int) -> list[bytes]:
     return [cluster.http().get(f"{stage}/in/{key}").body for stage in ("mid", "out/mid")]
 
 
-def check_replay_after_restore(cluster: Cluster, folder: Path, fails_again: bool) -> None:
+def check_replay_after_restore(cluster: Cluster, folder: Path, fails_again: bool, *options: str) -> None:
     """The parked event of `a` has a successor. That of `b` has none, but came before its predecessor's result."""
     broken, gate = folder / "broken", folder / "broken.gate"
     broken.touch()
@@ -69,7 +71,7 @@ def check_replay_after_restore(cluster: Cluster, folder: Path, fails_again: bool
     assert results(cluster, "a", 1) + results(cluster, "b", 1) == [b"newer"] * 2 + [b"older"] * 2
     if fails_again:
         replay(cluster, 2)
-    cluster.cli("backup", "--history", folder / "backup")
+    cluster.cli("backup", "--history", *options, folder / "backup")
     broken.unlink()
     with Empty(nodes=1) as restored:
         restored.cli("restore", folder / "backup")
@@ -77,9 +79,9 @@ def check_replay_after_restore(cluster: Cluster, folder: Path, fails_again: bool
         assert results(restored, "a", 2) + results(restored, "b", 2) == [b"newer"] * 2 + [b"parks"] * 2
 
 
-def test_a_replay_displaces_only_the_restored_results_of_older_events(tmp_path: Path) -> None:
+def test_a_replay_displaces_only_the_restored_results_of_older_events(tmp_path: Path, backup_kind: tuple[str, ...]) -> None:
     with Cluster(nodes=1) as cluster:
-        check_replay_after_restore(cluster, tmp_path, fails_again=True)
+        check_replay_after_restore(cluster, tmp_path, True, *backup_kind)
 
 
 @pytest.mark.long
@@ -89,10 +91,11 @@ def test_that_holds_for_a_backup_of_level_6(tmp_path: Path, released_6: Path) ->
 
 
 @pytest.mark.long
-def test_retention_waits_for_the_joins_and_windows_that_wait_for_sources(tmp_path: Path) -> None:
+@pytest.mark.parametrize("writer", WRITERS)
+def test_retention_waits_for_the_joins_and_windows_that_wait_for_sources(request: pytest.FixtureRequest, tmp_path: Path, writer: str) -> None:
     """The backup is older than the retention and the backlog age."""
     short = {"retention": {"age": "1s"}, "backlog": {"age": "1s"}}
-    with Cluster(nodes=1) as cluster:
+    with Cluster(nodes=1).use(writer_build(request, writer)) as cluster:
         farm = Farm(cluster, tmp_path, weights={"lateness": "1h", "sources": ["{name}/bridge"], **short},
                     raw={"lateness": "1h", "sources": ["{name}/slow"], **short}, cams=short)
         join, window = farm.join(), farm.window("raw/scale", "totals/scale")
@@ -104,7 +107,7 @@ def test_retention_waits_for_the_joins_and_windows_that_wait_for_sources(tmp_pat
         cluster.cli("backup", "--history", tmp_path / "backup")
     with Empty(nodes=1, sluiced_options=SHORT_HISTORY) as cluster:
         told = cluster.cli("restore", tmp_path / "backup").stderr
-        assert "start those right after this restore" in told and "perhaps" not in told, told
+        assert ("start those right after this restore" in told) == (writer != "image") and "perhaps" not in told, told
         farm.cluster, farm.client = cluster, cluster.http()
 
         def is_removed(key: str) -> bool:
@@ -151,9 +154,9 @@ def disable(cluster: Cluster, name: str) -> None:
     wait_status(cluster, name, lambda now: not now["cursors"])
 
 
-@pytest.mark.parametrize("options", [("--no-history",), pytest.param((), marks=pytest.mark.long)], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), pytest.param((AS_COPY,), marks=pytest.mark.long), ()], ids=["cut", "history", "image"])
 def test_restored_results_keep_their_origins_also_through_a_second_backup(tmp_path: Path, options: tuple[str, ...]) -> None:
-    """No result has an event time. After the restores, `a` gets a replay, `b` a waiting backdated row, and `c` an import."""
+    """No result has an event time. After the restores, `a` gets a replay, `b` a backdated row, and `c` an import."""
     broken, gate = tmp_path / "broken", tmp_path / "broken.gate"
     broken.touch()
     gate.touch()
@@ -181,6 +184,8 @@ def test_restored_results_keep_their_origins_also_through_a_second_backup(tmp_pa
         restored.cli("restore", tmp_path / "again")
         restored.cli("lambda", "enable", "first")
         replay(restored, 0)
+        if options:  # a copy of versions lacks the row that was waiting
+            client.put_many([("in/b/1", b"older", PAST + 1)])
         client.put_many([("in/c/2", b"newer", PAST + S)])
         assert {key: shown(restored, key, 2) for key in "abc"} == {
             key: [(b"newer", {"from": f"in/{key}/{source}"}), (b"newer", {})] for key, source in zip("abc", "212", strict=True)}
@@ -228,7 +233,7 @@ def full(event, context):
 """
 
 
-@pytest.mark.parametrize(("labels", "options"), [({f"n{n}": "" for n in range(32)}, ("--no-history",)), ({"n": "x" * 1021}, ())], ids=["count", "bytes"])
+@pytest.mark.parametrize(("labels", "options"), [({f"n{n}": "" for n in range(32)}, ("--no-history",)), ({"n": "x" * 1021}, (AS_COPY,))], ids=["count", "bytes"])
 def test_a_result_with_full_labels_keeps_its_origin(tmp_path: Path, labels: dict[str, str], options: tuple[str, ...]) -> None:
     """Both results were committed after the events that follow the restore: `a` gets an older one, and `c` a newer one."""
     broken = tmp_path / "broken"

@@ -12,6 +12,7 @@ import pytest
 from gateway_tools import Watch
 from harness import Cluster
 from lambda_upload import install_lambda
+from sluice_cli import AS_COPY
 from waiting import wait_for
 
 PATIENCE_S = 60
@@ -158,7 +159,11 @@ def test_hot_requests_pass_cold_ones_while_the_disk_is_blocked(store):
 
 
 def back_up(store):
-    store.cluster.cli("backup", "--history", store.folder / "backup")
+    store.cluster.cli("backup", store.folder / "image")
+
+
+def copy_versions(store):
+    store.cluster.cli("backup", AS_COPY, store.folder / "copy")
 
 
 def backfill(store):
@@ -179,7 +184,7 @@ def expire(store):
 @pytest.mark.deep
 def test_background_work_leaves_the_disk_to_other_threads(tmp_path, preload):
     with filled(1, tmp_path, preload) as store:
-        for work in (back_up, backfill, count_quota, expire):
+        for work in (back_up, copy_versions, backfill, count_quota, expire):
             store.empty_caches()
             work(store)
             assert store.reads("fetch")

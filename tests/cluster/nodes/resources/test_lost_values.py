@@ -146,13 +146,13 @@ def test_a_passing_read_error_costs_no_value(preload, tmp_path):
         wait_for(lambda: {key: cluster.http().get(key).body for key in KEPT} == KEPT, 60, "values are lost")
 
 
-def test_a_lost_value_in_restored_history_costs_that_history_nothing_else(tmp_path):
+def test_a_lost_value_in_restored_history_costs_that_history_nothing_else(tmp_path, backup_kind):
     values = [noise(number, 5000) for number in range(3)]
     with Cluster(nodes=1) as source:
         set_pool(source, "cam")
         for value in values:
             assert source.http().put("cam/gate", value).status in (200, 201)
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
     with Empty(nodes=1) as cluster:
         client = cluster.http()
         cluster.cli("restore", tmp_path)

@@ -13,6 +13,7 @@ from harness import BUILD, Empty
 from lambda_upload import install_lambda
 from mixed import LEVEL, Mixed, Released, upgrade
 from byte_counts import SEED, SIZES, await_calm, call, cold_cost_below, io_bytes, noise, restart
+from sluice_cli import AS_COPY
 from waiting import wait_for
 
 # No cache is large enough to hide what an earlier reader has read.
@@ -81,7 +82,7 @@ def build(stack, way, size, compresses, tmp_path):
         return source
     target = stack.enter_context((Empty if way == "restore" else Mixed)(nodes=1, sluiced_options=OPTIONS))
     if way == "restore":
-        source.cli("backup", "--history", tmp_path / "backup")
+        source.cli("backup", AS_COPY, tmp_path / "backup")
         target.cli("restore", tmp_path / "backup")
     else:
         call(target, "PUT", "pools/site", {"shards": 1})

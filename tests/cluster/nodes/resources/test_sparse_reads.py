@@ -11,6 +11,7 @@ from byte_counts import call, cold_cost_below, noise
 from harness import BUILD, Empty
 from lambda_upload import install_lambda
 from mixed import LEVEL, Released, upgrade
+from sluice_cli import AS_COPY
 from waiting import wait_for
 
 OPTIONS = ("--segment-bytes", 1 << 20, "--cache-bytes", 1 << 20)
@@ -108,7 +109,7 @@ def test_bounds_of_event_time_skip_the_rest_of_a_history_with_late_versions(way,
         if way == "upgraded":
             convert(cluster)
         elif way == "restored":
-            cluster.cli("backup", "--history", tmp_path / "backup")
+            cluster.cli("backup", AS_COPY, tmp_path / "backup")
             cluster = stack.enter_context(Empty(nodes=1, sluiced_options=OPTIONS))
             cluster.cli("restore", tmp_path / "backup")
         with cold_cost_below(cluster, 100_000):

@@ -10,7 +10,7 @@ from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda, lambda_status, upload_lambda
 from mixed import Released, upgrade
-from sluice_cli import run_cli
+from sluice_cli import AS_COPY, run_cli
 
 SCORE = """
 import numpy
@@ -99,11 +99,12 @@ def test_no_write_changes_its_meaning_through_an_upgrade_or_a_restore(release, m
         cli(cluster, "backup", tmp_path / "old.sluice", build=release.build)
         upgrade(cluster)
         cli(cluster, "backup", tmp_path / "new.sluice")
+        cli(cluster, "backup", AS_COPY, tmp_path / "copy.sluice")
         check(cluster, *names)
         cli(cluster, "lambda", "rollback", "plain")
         check(cluster, "plain")
 
-    for file in "old.sluice", "new.sluice":
+    for file in "old.sluice", "new.sluice", "copy.sluice":
         with Empty(nodes=1) as target:
             cli(target, "restore", tmp_path / file)
             check(target, *names)

@@ -229,7 +229,7 @@ def test_an_import_survives_the_death_of_its_leader_its_gateway_and_itself(tmp_p
 
 
 @pytest.mark.deep
-def test_an_import_resumes_after_a_restart_and_in_a_restored_store(tmp_path):
+def test_an_import_resumes_after_a_restart_and_in_a_restored_store(tmp_path, backup_kind):
     def run(store, count):
         return json.loads(store.cli(*import_command(tmp_path / "log.csv", "log", count), "--backfill").stdout)
 
@@ -239,7 +239,7 @@ def test_an_import_resumes_after_a_restart_and_in_a_restored_store(tmp_path):
         source.nodes[1].kill()
         source.nodes[1].start()
         assert run(source, 400) == {"stored": 100, "skipped": 300, "ignored": 0}
-        source.cli("backup", "--history", tmp_path / "backup")
+        source.cli("backup", *backup_kind, tmp_path / "backup")
     with Empty(nodes=1) as target:
         target.cli("restore", tmp_path / "backup")
         assert run(target, 500) == {"stored": 100, "skipped": 400, "ignored": 0}

@@ -11,6 +11,7 @@ import pandas
 import pytest
 import sluice
 from harness import Cluster, Empty
+from sluice_cli import AS_COPY
 
 SEED = int(os.environ.get("SLUICE_SEED", "1"))
 START, MINUTE = 1_700_000_000 * 10**9, 60 * 10**9
@@ -311,7 +312,7 @@ def test_a_hold_at_a_withdrawal_keeps_the_remaining_reading(run, kind, tmp_path)
     limit(run.cluster, "set", "farm", 1)
     await_retention(run, "farm")
     assert value_of(run.cluster, KEY, f"?at={cut}") == 2
-    for name, options in ("state", ["--no-history"]), ("history", []):
+    for name, options in ("state", ["--no-history"]), ("history", [AS_COPY]), ("image", []):
         run.cluster.cli("backup", *options, tmp_path / name)
         with Empty(nodes=1) as restored:
             restored.cli("restore", tmp_path / name)

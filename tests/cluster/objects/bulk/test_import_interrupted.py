@@ -8,6 +8,7 @@ import pytest
 import sluice
 from harness import Cluster, Empty
 from ledger import make_pool
+from sluice_cli import AS_COPY
 
 pytestmark = pytest.mark.deep
 
@@ -86,7 +87,7 @@ def test_a_hold_within_an_import_keeps_the_current_value(tmp_path, kind, count):
         wait_for_version(store, "farm/a", 1, 410)
         assert client.get("farm/a", at=middle).value == b"900"
         assert [each.version for each in client.list("farm/", at=middle)] == [2]
-        for name, options in {"cut": ("--no-history",), "history": ()}.items() if kind == "persistent" else ():
+        for name, options in {"cut": ("--no-history",), "history": (AS_COPY,), "image": ()}.items() if kind == "persistent" else ():
             store.cli("backup", *options, tmp_path / name)
             with Empty(nodes=1) as restored:
                 restored.cli("restore", tmp_path / name)
@@ -95,12 +96,12 @@ def test_a_hold_within_an_import_keeps_the_current_value(tmp_path, kind, count):
         wait_for_version(store, "farm/a", 2, 410)
 
 
-def test_a_restore_that_ends_within_an_import_keeps_the_current_value_and_can_continue(tmp_path):
+def test_a_restore_that_ends_within_an_import_keeps_the_current_value_and_can_continue(tmp_path, backup_kind):
     with Cluster(nodes=1) as source, sluice.Client(source.url, timeout=60) as client, Empty(nodes=1, sluiced_options=OPTIONS) as target:
         make_pool(source, "farm", shards=1, retention={"count": 1000})
         import_below(client, "farm/a", 200)
         times = [client.get("farm/a", version=number).time_ns for number in (100, 150)]
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         target.cli("restore", "--at", times[0], tmp_path)
         keep(target, 1)
         wait_for_version(target, "farm/a", 1, 410)
@@ -115,11 +116,11 @@ def test_a_restore_that_ends_within_an_import_keeps_the_current_value_and_can_co
 
 @pytest.mark.long
 @pytest.mark.parametrize("held", [False, True], ids=["incremental", "held"])
-def test_a_backup_keeps_the_current_value_above_an_import(tmp_path, held):
+def test_a_backup_keeps_the_current_value_above_an_import(tmp_path, held, backup_kind):
     with Cluster(nodes=1, sluiced_options=OPTIONS) as store, sluice.Client(store.url, timeout=60) as client, Empty(nodes=1) as target:
         make_pool(store, "farm", shards=1)
         if not held:
-            store.cli("backup", tmp_path)
+            store.cli("backup", *backup_kind, tmp_path)
         import_below(client, "farm/a", 9)
         client.put_many(past("farm/a", [9]))
         if held:

@@ -8,6 +8,7 @@ import grpc
 import pytest
 import sluice
 from grpc_stubs import pb
+from sluice_cli import AS_COPY
 
 SECRET = b"the combination is 2716"
 
@@ -110,24 +111,27 @@ def test_a_purge_survives_a_crash_and_no_new_backup_has_the_value(new_store, tmp
         http.put("other", b"first of another key")
         http.put("secret", SECRET)
         then = http.put("other", b"second").json["time_ns"]
-        assert SECRET in backup("before")
+        assert SECRET in backup("before", AS_COPY) and SECRET in backup("image")
         store.cli("purge", "secret")
         store.nodes[1].kill(signal.SIGKILL)
         store.nodes[1].start()
         store.wait_for(lambda: store.http().get("secret", "?version=1").status == 410, 30, "the purge is forgotten")
-        for name, options in (("full", ("--no-history",)), ("history", ()), ("then", ("--no-history", "--at", then))):
+        for name, options in (("full", ("--no-history",)), ("history", (AS_COPY,)), ("new image", ()), ("then", ("--no-history", "--at", then))):
             data = backup(name, *options)
             assert SECRET not in data and b"second" in data, name
         backup("both", "--at", then, status=3)
         backup("before", "--since", tmp_path / "before", status=3)
         http.put("secret", b"again")
+        backup("image", "--since", tmp_path / "image")
+        assert SECRET not in max((tmp_path / "image").glob("*.sluice")).read_bytes()
         backup("history", "--since", tmp_path / "history")
         store.cli("backup", "--verify", tmp_path / "history")
-    with new_store() as target:
-        target.cli("restore", tmp_path / "history")
-        assert target.http().get("other", "?version=1").body == b"first of another key"
-        assert target.http().get("secret").body == b"again"
-        assert target.http().get("secret", "?version=1").status == 410
+    for name in "history", "image":
+        with new_store() as target:
+            target.cli("restore", tmp_path / name)
+            assert target.http().get("other", "?version=1").body == b"first of another key"
+            assert target.http().get("secret").body == b"again"
+            assert target.http().get("secret", "?version=1").status == 410
 
 
 @pytest.mark.deep

@@ -8,6 +8,7 @@ import time
 import pytest
 from history_kit import KEPT, fill, hasty, history, pool, restart, retained, stalled_backup, wait_until_forgotten, wait_until_trimmed
 from mirror_sites import Mirror, Site
+from sluice_cli import AS_COPY
 from waiting import wait_for
 
 FRAME = random.Random(1).randbytes(1_000_000)
@@ -18,13 +19,13 @@ def stream_of(folder):
 
 
 @pytest.mark.parametrize("way", ["files", *(pytest.param(way, marks=pytest.mark.deep) for way in ("stream", "steps"))])
-def test_a_chain_continues_past_retention_and_lost_memory(tmp_path, way):
+def test_a_chain_continues_past_retention_and_lost_memory(tmp_path, way, backup_kind):
     keys = [*KEPT, "farm/cam/old", "farm/live/old"]
     with hasty() as source, Site() as target:
         fill(source)
         for key in keys[-2:]:
             source.put(key, b"x")
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         if way == "steps":
             target.cli("restore", tmp_path)
         restart(source)
@@ -62,7 +63,7 @@ def test_a_chain_that_replaces_the_root_pool_needs_an_empty_store(tmp_path):
         assert set(empty.values("")) == {"new"}
 
 
-def test_a_restored_history_that_begins_with_a_delete_reports_its_gap(tmp_path):
+def test_a_restored_history_that_begins_with_a_delete_reports_its_gap(tmp_path, backup_kind):
     with hasty() as source, Site() as target:
         pool(source, "p", retention={"count": 2})
         first = source.ask("PUT", "objects/p/k", b"first").json["time_ns"]
@@ -71,7 +72,7 @@ def test_a_restored_history_that_begins_with_a_delete_reports_its_gap(tmp_path):
         reads = f"objects/p/k?at={first}", f"objects?prefix=p/&at={first}"
         wait_for(lambda: source.ask("GET", reads[0]).status == 410, 30, "retention keeps the first version")
         pool(source, "p", retention={})
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         target.cli("restore", tmp_path)
         assert [each["deleted"] for each in target.ask("GET", "history/p/k").json["versions"]] == [True, False]
         assert [target.ask("GET", read).status for read in reads] == [410, 410]
@@ -88,7 +89,7 @@ def test_a_store_restored_from_a_cut_passes_on_all_its_versions(tmp_path):
         first.cli("backup", "--since", tmp_path / "cut", tmp_path / "cut")
         second.cli("restore", tmp_path / "cut")
         second.put("farm/7/0", b"own")
-        second.cli("backup", "--history", tmp_path / "history")
+        second.cli("backup", AS_COPY, tmp_path / "history")
         assert "1202 versions" in third.cli("restore", tmp_path / "history").stdout
         assert [each[0] for each in history(third, "farm/7/0")] == [2, 3, 4]
         with Mirror("farm", second, third, "to") as mirror:
@@ -105,7 +106,7 @@ def test_running_backups_keep_what_they_need_and_a_killed_one_releases_it():
         for value in b"1", b"2":
             source.put("models/cow", value)
         before = history(source, "models/cow")
-        with stalled_backup(source, "--history") as backup, stalled_backup(source, "--history") as killed:
+        with stalled_backup(source, AS_COPY) as backup, stalled_backup(source, AS_COPY) as killed:
             pool(source, "control", retention={"count": 2})
             for key in ["models/cow", "control/cow"] * 4:
                 source.put(key, b"later")
@@ -131,7 +132,7 @@ def test_idle_lambdas_commit_nothing_while_a_backup_holds_retention(tmp_path):
             source.put(f"archive/{number}", FRAME)
         pool(source, "models", shards=1, retention={"count": 2})
         source.cli("lambda", "put", tmp_path / "idle.py")
-        with stalled_backup(source, "--history") as backup:
+        with stalled_backup(source, AS_COPY) as backup:
             for _ in range(4):
                 shard = source.http().put("models/cow", b"x").json["shard"]
             seen = set()
@@ -154,7 +155,7 @@ def test_a_stream_that_outruns_the_backup_neither_ends_it_nor_is_refused(whole):
         for key in keys:
             source.put(key, b"last" if whole else b"last" + FRAME)
         before = source.values("video/")
-        with stalled_backup(source, *["--no-history"] * (not whole)) as backup:
+        with stalled_backup(source, AS_COPY if whole else "--no-history") as backup:
             after = source.put(keys[-1], b"x")
             wait_for(lambda: source.put(keys[-1], FRAME) and source.ask("GET", f"objects/{keys[-1]}?at={after}").status == 410, what="nothing is dropped")
             stream = backup.stdout.read()
@@ -168,7 +169,7 @@ def test_a_stream_that_outruns_the_backup_neither_ends_it_nor_is_refused(whole):
                 pool(stored, "video")
                 stored.cli("restore", "-", input=stream)
                 restart(stored)
-                last.cli("restore", "-", input=stored.cli("backup", "--history", "-", text=False).stdout)
+                last.cli("restore", "-", input=stored.cli("backup", AS_COPY, "-", text=False).stdout)
                 assert retained(stored, keys) == retained(last, keys) == retained(target, keys)
 
 
@@ -197,5 +198,5 @@ def test_finished_and_refused_backups_leave_room_for_holds(tmp_path):
         since = json.loads(site.cli("backup", "--no-history", "--json", tmp_path).stdout)["next"]
         site.cli("purge", "cam/gate")
         for _ in range(65):
-            assert [site.ask("GET", f"backup?{query}").status for query in ("history=true", f"since={since}")] == [200, 410]
+            assert [site.ask("GET", f"backup?{query}").status for query in ("image=false", f"since={since}")] == [200, 410]
         site.cli("hold", "put", "audit")

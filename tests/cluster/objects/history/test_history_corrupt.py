@@ -8,6 +8,7 @@ import sluice
 from corruption import corrupt_value
 from history_kit import history, pool, watched
 from mirror_sites import Mirror, Site
+from sluice_cli import AS_COPY
 
 
 @pytest.mark.parametrize("size", [5000, pytest.param(65 << 20, marks=pytest.mark.deep)])
@@ -19,11 +20,16 @@ def test_a_corrupt_value_costs_only_itself(tmp_path, size):
         times = [mirror.put("k", each) for each in (b"first", value, b"third")]
         corrupt_value(source, value)
         named = 'version 2 of "farm/k"'
-        assert named in source.cli("backup", "--history", tmp_path, status=1).stderr
+        assert named in source.cli("backup", AS_COPY, tmp_path, status=1).stderr
         assert named in source.cli("backup", "--verify", tmp_path, status=1).stderr
         assert named in target.cli("restore", tmp_path, status=1).stderr
         assert history(target, "farm/k") == [(1, times[0], "Zmlyc3Q="), (2, times[1], None), (3, times[2], "dGhpcmQ=")]
 
+        with Site() as imaged:
+            for site, *command in (source, "backup"), (source, "backup", "--verify"), (imaged, "restore"):
+                assert "lacks 1 value that no replica could read" in site.cli(*command, tmp_path / "image", status=1).stderr
+            statuses = [[site.ask("GET", f"objects/farm/k?at={at}").status for at in times] for site in (source, imaged)]
+            assert statuses == [[200, 500, 200]] * 2
         mirror.add()
         assert mirror.times() == {"k": times[::2]}
         assert [(gap["pools"], gap["lost"]) for gap in mirror.status()["gaps"]] == [([""], "farm/k")]

@@ -7,6 +7,7 @@ import struct
 import pytest
 from history_kit import hasty, history, pool, restart, retained, stalled_backup, wait_until_forgotten, wait_until_trimmed
 from mirror_sites import Site
+from sluice_cli import AS_COPY
 from waiting import wait_for
 
 POOLS = {"all": {}, "last": {"retention": {"count": 1}}, "three": {"retention": {"count": 3}, "shards": 2},
@@ -63,7 +64,7 @@ def stream(site, *options):
     return site.cli("backup", *options, "-", text=False).stdout
 
 
-@pytest.mark.parametrize("options", [("--no-history",), ()], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), (AS_COPY,), ()], ids=["cut", "history", "image"])
 def test_holds_come_back_with_their_versions(source, options):
     backup = stream(source, *options)
     with hasty() as target:
@@ -77,7 +78,7 @@ def test_holds_come_back_with_their_versions(source, options):
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("options", [("--no-history",), ()], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), (AS_COPY,), ()], ids=["cut", "history", "image"])
 def test_restored_holds_last_through_retention_a_restart_and_the_next_backup(source, options):
     with hasty() as target:
         pool(target, "live", retention={"count": 50})
@@ -88,7 +89,7 @@ def test_restored_holds_last_through_retention_a_restart_and_the_next_backup(sou
         wait_until_trimmed(target, {"last/busy": 1, "three/busy": 3, "three/quiet": 3})
         restart(target)
         check(target, source.holds, written)
-        for again in ("--no-history",), ():
+        for again in ("--no-history",), (AS_COPY,), ():
             with Site() as third:
                 third.cli("restore", "-", input=stream(target, *again))
                 check(third, source.holds, written)
@@ -100,9 +101,9 @@ def test_restored_holds_last_through_retention_a_restart_and_the_next_backup(sou
 
 
 @pytest.mark.deep
-def test_holds_that_are_left_out_are_listed(source):
+def test_holds_that_are_left_out_are_listed(source, backup_kind):
     with Site() as target:
-        assert "the hold hold0: --no-holds" in target.cli("restore", "--no-holds", "-", input=stream(source, "--history")).stderr
+        assert "the hold hold0: --no-holds" in target.cli("restore", "--no-holds", "-", input=stream(source, *backup_kind)).stderr
         assert retained(target, KEYS) == retained(source, KEYS)
         assert target.ok("GET", "holds")["holds"] == []
         check(target, [], source.written)
@@ -168,7 +169,7 @@ def test_a_hold_keeps_a_large_object_and_many_keys(tmp_path):
                 at = hold(site, "audit")
             site.put("herd/film", b"x")
         wait_for(lambda: len(site.ok("GET", "history/herd/film")["versions"]) == 2)
-        for options in ("--no-history",), ():
+        for options in ("--no-history",), (AS_COPY,), ():
             site.cli("backup", *options, tmp_path)
             with Site() as target:
                 target.cli("restore", tmp_path)
@@ -186,7 +187,7 @@ def test_a_restore_names_the_history_that_too_many_held_keys_cost(tmp_path):
             if number == 0:
                 at = hold(site, "audit")
         wait_until_trimmed(site, {"herd/24999": 2})
-        site.cli("backup", "--history", tmp_path)
+        site.cli("backup", AS_COPY, tmp_path)
         assert "older versions in the pool herd" in target.cli("restore", tmp_path, status=1, timeout=600).stderr
         for key in "herd/0", "herd/24999":
             assert [target.http().get(key, query).headers["Sluice-Version"] for query in (f"?at={at}", "")] == ["1", "5"]

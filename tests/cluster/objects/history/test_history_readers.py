@@ -71,8 +71,8 @@ def test_grpc_reports_gaps(farm):
     events.cancel()
 
 
-def test_a_backup_and_a_mirror_have_all_retained_versions(farm, tmp_path):
-    assert farm.cli("backup", "--history", tmp_path).stderr == ""
+def test_a_backup_and_a_mirror_have_all_retained_versions(farm, tmp_path, backup_kind):
+    assert farm.cli("backup", *backup_kind, tmp_path).stderr == ""
     with Site() as target, Mirror("farm", farm, target, "to") as mirror:
         assert 'pool "farm/cam" may lack' in target.cli("restore", "--at", farm.times[2], tmp_path, status=3).stderr
         assert history(target, "farm/cow") == history(farm, "farm/cow")[:2]

@@ -5,7 +5,7 @@ import subprocess
 import pytest
 from history_kit import hasty, pool, retained, wait_until_trimmed
 from mirror_sites import Site
-from sluice_cli import FAILURE, start_cli
+from sluice_cli import AS_COPY, FAILURE, start_cli
 from waiting import wait_for
 
 pytestmark = pytest.mark.deep
@@ -24,7 +24,7 @@ def chain(tmp_path_factory):
             for key in keys:
                 source.put(key, b"x")
             wait_until_trimmed(source, {key: 2 for key in KEYS[1::2] if keys.count(key) > 2})
-            source.cli("backup", *(("--since", folder) if states else ()), folder)
+            source.cli("backup", *(("--since", folder) if states else (AS_COPY,)), folder)
             states.append(retained(source, [*KEYS, "cam/last"]))
     return sorted(folder.glob("*.sluice")), states
 

@@ -11,6 +11,7 @@ from harness import BUILD
 from history_kit import hasty, history, pool
 from mirror_sites import Mirror, Site
 from slow_disk import slow_disk
+from sluice_cli import AS_COPY
 from waiting import wait_for
 
 BLOCK_HEADER_BYTES = 64
@@ -51,7 +52,7 @@ def restore(target, folder, way):
     target.cli("restore", joined)
 
 
-@pytest.mark.parametrize("options", [("--no-history",), ()], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), (AS_COPY,), ()], ids=["cut", "history", "image"])
 def test_a_key_that_retention_removed_altogether_is_gone_in_all_shards(tmp_path, options):
     with hasty() as source, Site() as target, Site() as second:
         pool(source, "p", shards=3)
@@ -70,7 +71,7 @@ def test_a_key_that_retention_removed_altogether_is_gone_in_all_shards(tmp_path,
         assert statuses(second, expected) == expected
 
 
-def test_keys_that_vanished_from_a_shared_pool_leave_its_neighbors_readable(tmp_path):
+def test_keys_that_vanished_from_a_shared_pool_leave_its_neighbors_readable(tmp_path, backup_kind):
     with hasty() as source, Site() as target:
         pool(source, "p")
         for key in "p/own", "p/a/k", "p/a/inner/k", "p/a/later/k", "p/b/k":
@@ -78,7 +79,7 @@ def test_keys_that_vanished_from_a_shared_pool_leave_its_neighbors_readable(tmp_
         for prefix in "p/a", "p/a/inner", "p/b":
             limit(source, prefix, {"count": 100})
         at = let_vanish(source, "p/a", "p/a/later/gone")
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         limit(source, "p/a/later", {"count": 100})
         source.cli("backup", "--since", tmp_path, tmp_path)
         expected = {f"objects/p/a/later/gone?at={at}": 410, f"objects?prefix=p/a/&at={at}": 410, f"objects/p/none?at={at}": 404,
@@ -89,12 +90,12 @@ def test_keys_that_vanished_from_a_shared_pool_leave_its_neighbors_readable(tmp_
 
 @pytest.mark.parametrize("way", ["files", pytest.param("appended", marks=pytest.mark.deep)])
 @pytest.mark.parametrize("prefix", ["p", "p/shared"])
-def test_a_key_that_came_and_vanished_between_two_backups_is_gone(tmp_path, prefix, way):
+def test_a_key_that_came_and_vanished_between_two_backups_is_gone(tmp_path, prefix, way, backup_kind):
     with hasty() as source, Site() as target:
         pool(source, "p", shards=2)
         put(source, "p/shared/stays")
         limit(source, prefix, {"count": 1})
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         key = f"{prefix}/k"
         at = put(source, key)
         source.cli("rm", key)
@@ -161,7 +162,7 @@ def test_a_backup_of_this_release_cuts_no_pool_on_suspicion(tmp_path):
         assert target.ask("GET", f"objects?prefix=p/&at={at}").status == 200
 
 
-@pytest.mark.parametrize("options", [("--no-history",), ()], ids=["cut", "history"])
+@pytest.mark.parametrize("options", [("--no-history",), (AS_COPY,), ()], ids=["cut", "history", "image"])
 def test_a_key_that_was_only_deleted_is_not_absent_before_its_delete(tmp_path, options):
     with Site() as source, Site() as target:
         pool(source, "p", shards=2)
@@ -173,7 +174,7 @@ def test_a_key_that_was_only_deleted_is_not_absent_before_its_delete(tmp_path, o
         assert set(statuses(target, reads).values()) == {410 if "--no-history" in options else 200}
 
 
-def test_a_purged_key_is_gone_only_for_the_time_in_which_it_existed(tmp_path):
+def test_a_purged_key_is_gone_only_for_the_time_in_which_it_existed(tmp_path, backup_kind):
     with Site() as source, Site() as target, Site() as second:
         pool(source, "p")
         before = put(source, "p/d/other")
@@ -189,7 +190,7 @@ def test_a_purged_key_is_gone_only_for_the_time_in_which_it_existed(tmp_path):
         assert statuses(source, expected) == expected
         versions = [(each["version"], each.get("content_type")) for each in source.ask("GET", "history/p/d/k").json["versions"]]
         for number, (original, copy) in enumerate([(source, target), (target, second)]):
-            original.cli("backup", "--history", tmp_path / str(number))
+            original.cli("backup", *backup_kind, tmp_path / str(number))
             for _ in range(2):
                 copy.cli("restore", tmp_path / str(number))
                 assert statuses(copy, expected) == expected
@@ -217,7 +218,7 @@ def test_a_key_that_an_earlier_release_purged_is_gone_before_its_purge(tmp_path,
         for _ in range(2):
             target.cli("restore", tmp_path / "first")
             assert statuses(target, expected) == expected
-        target.cli("backup", "--history", tmp_path / "second")
+        target.cli("backup", AS_COPY, tmp_path / "second")
         second.cli("restore", tmp_path / "second")
         assert statuses(second, expected) == expected
         second.cli("purge", "p/d/k")
@@ -267,7 +268,7 @@ def test_the_tombstone_of_a_key_that_never_had_a_value_is_no_purge(tmp_path, req
         assert [each["version"] > 1 for each in versions] == [True]
         expected = {f"objects/p/never?at={before}": 404, f"history?prefix=p/&from={before}": 200}
         for number, (original, copy) in enumerate([(source, target), (target, second)]):
-            original.cli("backup", "--history", tmp_path / str(number))
+            original.cli("backup", "--history" if original.build != BUILD else AS_COPY, tmp_path / str(number))
             copy.cli("restore", tmp_path / str(number))
             assert statuses(original, expected) == statuses(copy, expected) == expected
             assert [each.get("content_type") for each in copy.ask("GET", "history/p/never").json["versions"]] == [versions[0].get("content_type")]
@@ -291,18 +292,18 @@ def test_level_6_gives_no_absence_before_a_volatile_pool_lost_its_memory(tmp_pat
         assert statuses(source, expected) == statuses(target, expected) == expected
 
 
-def lose_two_keys(source, folder):
+def lose_two_keys(source, folder, *options):
     """Backs up a pool that has lost one key to retention and one to a purge. Returns the reads that they fail."""
     pool(source, "p", shards=2)
     vanished = let_vanish(source, "p", "p/vanished")
     purged = put(source, "p/purged")
     put(source, "p/stays")
     source.cli("purge", "p/purged")
-    source.cli("backup", "--history", folder)
+    source.cli("backup", *options, folder)
     return dict.fromkeys([f"objects/p/vanished?at={vanished}", f"objects/p/purged?at={purged}", f"objects?prefix=p/&at={purged}"], 410)
 
 
-def test_grpc_and_a_mirror_get_a_restored_purge_as_they_got_the_original(tmp_path):
+def test_grpc_and_a_mirror_get_a_restored_purge_as_they_got_the_original(tmp_path, backup_kind):
     def tombstones(site):
         versions = Client(f"127.0.0.1:{site.grpc_port}").store.History(pb.HistoryRequest(key="p/purged"), timeout=60)
         return [(each.version, each.deleted, each.content_type) for each in versions]
@@ -313,18 +314,18 @@ def test_grpc_and_a_mirror_get_a_restored_purge_as_they_got_the_original(tmp_pat
             return mirror.arrived()
 
     with hasty() as source, Site() as target:
-        lose_two_keys(source, tmp_path)
+        lose_two_keys(source, tmp_path, *backup_kind)
         target.cli("restore", tmp_path)
         assert tombstones(target) == tombstones(source) and len(tombstones(source)) == 1
         assert mirrored(target) == mirrored(source) != {}
 
 
 @pytest.mark.deep
-def test_the_losses_outlast_a_crash_of_all_nodes_on_slow_disks(tmp_path):
+def test_the_losses_outlast_a_crash_of_all_nodes_on_slow_disks(tmp_path, backup_kind):
     target = Site(nodes=3)
     slow_disk(target, ms=20)
     with hasty() as source, target:
-        expected = lose_two_keys(source, tmp_path)
+        expected = lose_two_keys(source, tmp_path, *backup_kind)
         target.cli("restore", tmp_path)
         for node in target.nodes.values():
             node.kill()
@@ -334,11 +335,11 @@ def test_the_losses_outlast_a_crash_of_all_nodes_on_slow_disks(tmp_path):
 
 
 @pytest.mark.deep
-def test_a_restore_that_a_full_disk_has_stopped_still_brings_the_losses(disk, tmp_path_factory):
+def test_a_restore_that_a_full_disk_has_stopped_still_brings_the_losses(disk, tmp_path_factory, backup_kind):
     folder = tmp_path_factory.mktemp("backups")
     (disk / "data").mkdir()
     with hasty() as source, Site("--segment-bytes", "2M", data=disk / "data") as target:
-        expected = lose_two_keys(source, folder)
+        expected = lose_two_keys(source, folder, *backup_kind)
         with open(disk / "other", "wb") as other:
             os.posix_fallocate(other.fileno(), 0, shutil.disk_usage(disk).free - (8 << 20))
         wait_for(lambda: "full" in target.cli("doctor", "--only", "cluster", status=None).stdout, 60, "the disk is not full")
@@ -348,15 +349,15 @@ def test_a_restore_that_a_full_disk_has_stopped_still_brings_the_losses(disk, tm
         assert statuses(target, expected) == expected
 
 
-def test_a_new_pool_takes_over_a_restored_purge_without_its_tombstone(tmp_path):
+def test_a_new_pool_takes_over_a_restored_purge_without_its_tombstone(tmp_path, backup_kind):
     with Site() as source, Site() as target, Site() as second:
         put(source, "p/k")
         source.cli("purge", "p/k")
-        source.cli("backup", "--history", tmp_path / "first")
+        source.cli("backup", *backup_kind, tmp_path / "first")
         target.cli("restore", tmp_path / "first")
         pool(target, "p")
         put(target, "p/k")
-        target.cli("backup", "--history", tmp_path / "second")
+        target.cli("backup", *backup_kind, tmp_path / "second")
         second.cli("restore", tmp_path / "second")
         assert history(second, "p/k") == history(target, "p/k") and len(history(target, "p/k")) == 1
 
@@ -372,7 +373,7 @@ def test_purges_beyond_the_floors_of_a_restore_are_gone_too(tmp_path):
         for key in keys:
             assert source.ask("POST", f"purge/{key}").status == 200
         after = put(source, "p/later")
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", AS_COPY, tmp_path)
         target.cli("restore", tmp_path)
         expected = {**{f"objects/{key}?at={at}": 410 for key in (keys[0], *keys[-6:])}, f"objects?prefix={keys[-1]}&at={at}": 410,
                     f"objects/p/stays?at={at}": 200, f"objects?prefix=p/&at={after}": 200}  # fmt: skip
@@ -383,7 +384,7 @@ def test_a_restore_refuses_a_note_that_it_cannot_apply(tmp_path):
     with hasty() as source, Site() as target:
         pool(source, "p")
         let_vanish(source, "p", "p/k")
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", AS_COPY, tmp_path)
         stream = stream_of(tmp_path)
         start = stream.index(b'{"note":"gap"') - BLOCK_HEADER_BYTES
         (size,) = struct.unpack_from("<I", stream, start + 32)

@@ -7,11 +7,12 @@ import pytest
 from harness import Cluster, Empty
 from large_kit import MIB, content, hurry, run, same, stored, uploads
 from relay import Relay
-from sluice_cli import run_cli
+from sluice_cli import AS_COPY, run_cli
 
 pytestmark = pytest.mark.deep
 FIRST, SECOND = content(1), content(2, 72 * MIB)
 RECORDS, MARK, CHUNK_BLOCK = 2, 3, 6
+ONCE = pytest.mark.parametrize("source", [(AS_COPY,)], ids=["copy"], indirect=True)
 
 
 def blocks(stream):
@@ -27,8 +28,8 @@ def payload(some):
     return b"".join(block[64:] for kind, block in some if kind != MARK)
 
 
-@pytest.fixture(scope="module")
-def source(tmp_path_factory):
+@pytest.fixture(scope="module", params=[(), (AS_COPY,)], ids=["image", "copy"])
+def source(request, tmp_path_factory):
     """A full backup, whose download broke twice, and an incremental one."""
     folder = tmp_path_factory.mktemp("backups")
     with Cluster(nodes=1) as cluster:
@@ -38,7 +39,7 @@ def source(tmp_path_factory):
             assert http.put(key, value, Content_Type="model/onnx").status == 201
         with Relay(cluster.url) as relay:
             relay.allowances = [20 * MIB, 20 * MIB]
-            done = run_cli("backup", folder, url=relay.url, status=None, text=False)
+            done = run_cli("backup", *request.param, folder, url=relay.url, status=None, text=False)
             assert done.returncode == 0, done.stderr
             assert not relay.allowances
             assert relay.received < len(FIRST) + 30 * MIB
@@ -66,9 +67,10 @@ def test_a_chain_restores_every_version_and_the_collector_leaves_them(source):
         assert [upload[0] for upload in uploads(target)] == ["5", "5"]
 
 
+@ONCE
 def test_a_stream_continues_from_each_mark(source):
     http = source[0].http()
-    whole = list(blocks(http.call("GET", "/v1/backup?history=true").body))
+    whole = list(blocks(http.call("GET", "/v1/backup?image=false").body))
     marks = [i for i, (kind, _) in enumerate(whole) if kind == MARK]
     assert [kind for kind, _ in whole].count(CHUNK_BLOCK) == 18 + 18
     for i in marks[18:22] + marks[-3:]:
@@ -76,14 +78,16 @@ def test_a_stream_continues_from_each_mark(source):
         assert same(payload(blocks(rest)), payload(whole[i + 1:]))
 
 
+@ONCE
 def test_a_version_is_not_restored_without_its_chunks(source):
-    records = [block for kind, block in blocks(source[0].http().call("GET", "/v1/backup?history=true").body) if kind == RECORDS and b"m/model" in block]
+    records = [block for kind, block in blocks(source[0].http().call("GET", "/v1/backup?image=false").body) if kind == RECORDS and b"m/model" in block]
     with Empty(nodes=1) as target:
         answer = target.http().call("POST", "/v1/restore", records[0])
         assert (answer.status, target.http().get("m/model").status) == (409, 404)
         assert "chunks of version 1 of m/model are missing" in answer.json["detail"]
 
 
+@ONCE
 def test_a_replay_copies_large_values(source):
     run(source[0], "replay", "m/", "--prefix-to", "copy/", "--speed", "max")
     assert same([source[0].http().get("copy/model", f"?version={number}").body for number in (1, 2)], [FIRST, SECOND])

@@ -152,12 +152,12 @@ def test_limits(cluster):
         assert [add(low.http(), "rationed/a", body).status for body in (b"", b"x")] == [200, 413]
 
 
-def test_a_backup_restores_versions_that_shared_an_upload(tmp_path):
+def test_a_backup_restores_versions_that_shared_an_upload(tmp_path, backup_kind):
     with Cluster(nodes=1) as source:
         client = source.http()
         assert client.put("a", VALUE[:64 * MIB]).status == 201
         assert [add(client, "a", body).status for body in (b"one", b"two", b"three", b"")] == [200] * 4
-        run(source, "backup", "--history", tmp_path)
+        run(source, "backup", *backup_kind, tmp_path)
         run(source, "backup", "--verify", tmp_path)
     with Empty(nodes=1) as target:
         run(target, "restore", tmp_path)

@@ -35,13 +35,13 @@ def test_a_batch_with_a_large_value_is_refused_for_good(cluster):
     assert answer.status == 413, answer.body
 
 
-def test_a_backup_restores_a_value_of_64_mib_that_shares_its_block(tmp_path):
+def test_a_backup_restores_a_value_of_64_mib_that_shares_its_block(tmp_path, backup_kind):
     values = {"one/a": content(1, 3 * MIB), "one/b": content(2, 64 * MIB)}
     with Cluster(nodes=1) as source:
         run(source, "pool", "put", "one", "--shards", 1)
         for key, value in values.items():
             run(source, "put", key, "--timeout", 30, input=value)
-        run(source, "backup", tmp_path)
+        run(source, "backup", *backup_kind, tmp_path)
     with Empty(nodes=1) as target:
         run(target, "restore", tmp_path)
         assert same({key: target.http().get(key).body for key in values}, values)

@@ -17,12 +17,12 @@ KEYS = [f"{prefix}/{number}" for prefix in ("cows", "aged", "counted", "own") fo
 
 
 @pytest.mark.deep
-def test_an_import_beside_a_held_key_with_a_gap(tmp_path):
+def test_an_import_beside_a_held_key_with_a_gap(tmp_path, backup_kind):
     with hasty("--root-shards", "1") as source, hasty("--root-shards", "1") as target, sluice.Client(source.url) as client:
         for key in "meter", "status/a":
             source.put(key, b"first")
         limit(source, "status", age="1ms")
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         held = source.ok("PUT", "holds/audit", {})["at_ns"]
         client.put_many([("meter", 1, PAST)])
         for number in range(4):
@@ -82,7 +82,7 @@ def change(client, draw):
 
 @pytest.mark.deep
 @pytest.mark.filterwarnings("ignore")
-def test_random_nights_restore_the_present_and_every_hold(tmp_path):
+def test_random_nights_restore_the_present_and_every_hold(tmp_path, backup_kind):
     seed = int(os.environ.get("SLUICE_SEED", "1"))
     print(f"SLUICE_SEED={seed}")
     draw, expected = random.Random(seed), {}
@@ -99,7 +99,7 @@ def test_random_nights_restore_the_present_and_every_hold(tmp_path):
                     at = source.ok("PUT", f"holds/h{len(expected)}", {})["at_ns"]
                     expected[at] = read(source, KEYS, at)
             time.sleep(draw.choice([0, 1, 2]))  # retention works meanwhile
-            source.cli("backup", *(["--since", tmp_path, "--or-full"] if night or draw.random() < 0.5 else []), tmp_path)
+            source.cli("backup", *backup_kind, *(["--since", tmp_path, "--or-full"] if night or draw.random() < 0.5 else []), tmp_path)
         source.cli("backup", "--verify", tmp_path)
         expected[None] = read(source, KEYS, None)
     with hasty("--root-shards", "1") as target:

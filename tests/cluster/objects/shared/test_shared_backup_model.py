@@ -48,7 +48,7 @@ def compare(site, versions, at, complete):
 
 
 @pytest.mark.deep
-def test_a_chain_of_shared_pools_restores_what_the_model_had(tmp_path):
+def test_a_chain_of_shared_pools_restores_what_the_model_had(tmp_path, backup_kind):
     seed = int(os.environ.get("SLUICE_SEED", "1"))
     print(f"SLUICE_SEED={seed}")
     draw, versions = random.Random(seed), {key: [] for key in KEYS}
@@ -59,7 +59,7 @@ def test_a_chain_of_shared_pools_restores_what_the_model_had(tmp_path):
         limit(source, "aged/kept")
         limit(source, "aged", age="1ms")
         limit(source, "counted", count=2)
-        source.cli("backup", "--history", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         for _ in range(4):
             for _ in range(2):
                 for _ in range(draw.randrange(25)):

@@ -10,7 +10,7 @@ import pytest
 from history_kit import hasty, pool, retained, wait_until_trimmed
 from lambda_upload import install_lambda
 from shared_kit import limit, numbers, write
-from sluice_cli import run_cli
+from sluice_cli import AS_COPY, run_cli
 from waiting import wait_for
 
 pytestmark = pytest.mark.deep
@@ -46,7 +46,7 @@ def test_a_restore_refuses_a_store_whose_retention_would_trim_a_shared_pool(stor
     pool(source, "farm")
     write(source, "farm/kept/k")
     limit(source, "farm/kept")
-    source.cli("backup", "--history", tmp_path)
+    source.cli("backup", AS_COPY, tmp_path)
     for retention in {"count": 1}, {"ttl": "1s"}, {"bytes": "1MB"}:
         pool(target, "farm", retention=retention)
         assert "history of the shared pool farm/kept" in target.cli("restore", tmp_path, status=1).stderr
@@ -70,7 +70,7 @@ def test_a_restore_refuses_past_cutoffs_and_an_existing_stricter_pool(stores, tm
     pool(source, "farm")
     at = write(source, "farm/kept/k")[-1]
     limit(source, "farm/kept", count=10)
-    source.cli("backup", "--history", tmp_path)
+    source.cli("backup", AS_COPY, tmp_path)
     wait_for(lambda: int(target.now()) > int(at) + 10**9)  # so that the first cutoff is after the versions
     pool(target, "farm", retention=strict)
     wait_for(lambda: any("cutoffs" in shard["replicas"][0] for shard in target.ok("GET", "cluster")["shards"] if shard["pool"] == "farm"))
@@ -91,12 +91,12 @@ def test_a_restore_refuses_past_cutoffs_and_an_existing_stricter_pool(stores, tm
     assert numbers(target, "farm/kept/k") == [1, 2, 3, 4]
 
 
-def test_a_continued_restore_that_replaces_the_host_keeps_a_new_shared_pool_whole(stores, tmp_path):
+def test_a_continued_restore_that_replaces_the_host_keeps_a_new_shared_pool_whole(stores, tmp_path, backup_kind):
     source, target = stores
     keys = ("farm/kept/k", "farm/k")
     pool(source, "farm", retention={"count": 1})
     write(source, *keys, rounds=1)
-    source.cli("backup", "--history", tmp_path)
+    source.cli("backup", *backup_kind, tmp_path)
     target.cli("restore", tmp_path)
     limit(source, "farm/kept")
     write(source, *keys)
@@ -115,7 +115,7 @@ def test_a_lifted_limit_costs_a_continued_restore_no_history(stores, tmp_path, s
     pool(source, "farm")
     write(source, key, size=1000)
     limit(source, "farm/kept", **lenient)
-    source.cli("backup", "--history", tmp_path)
+    source.cli("backup", AS_COPY, tmp_path)
     target.cli("restore", tmp_path)
     at = write(source, key, size=1000)[-1]
     source.cli("backup", "--since", tmp_path, tmp_path)
@@ -138,7 +138,7 @@ def test_a_continued_restore_fails_if_a_lifted_limit_trims_an_ordinary_pool(stor
     for site in stores:
         pool(site, "farm", retention=lenient)
     write(source, key, size=1000)
-    source.cli("backup", "--history", tmp_path)
+    source.cli("backup", AS_COPY, tmp_path)
     target.cli("restore", tmp_path)
     at = write(source, key, size=1000)[-1]
     source.cli("backup", "--since", tmp_path, tmp_path)
@@ -168,7 +168,7 @@ def test_a_restore_succeeds_if_a_pools_own_limits_trim_it(stores, tmp_path, exis
     for name in limits:
         pool(source, name)
     write(source, *keys, size=1000)
-    source.cli("backup", "--history", tmp_path)
+    source.cli("backup", AS_COPY, tmp_path)
     write(source, *keys, size=1000)
     source.cli("backup", "--since", tmp_path, tmp_path)
     files = sorted(tmp_path.glob("*.sluice"))
@@ -249,7 +249,7 @@ def test_a_restore_names_the_shared_pool_that_the_limit_of_held_gaps_affects(sto
     for prefix, count in ("farm/long", 3), ("farm/short", 1), ("other", 3):
         limit(source, prefix, count=count)
     source.ok("PUT", "holds/h", {})
-    source.cli("backup", "--history", tmp_path)
+    source.cli("backup", AS_COPY, tmp_path)
     with at_held_gap_limit(target, "farm") as url:
         errors = run_cli("restore", tmp_path, url=url, status=1).stderr
     assert "older versions in the pool farm/long:" in errors and errors.count("older versions") == 1

@@ -5,7 +5,6 @@ import signal
 
 import pytest
 import sluice
-from harness import BUILD
 from history_kit import hasty, history, pool, retained, wait_until_forgotten, wait_until_trimmed
 from mixed import upgrade
 from shared_kit import limit, numbers, write
@@ -32,12 +31,12 @@ def increment(site, folder):
     return newest
 
 
-def test_a_chain_with_gaps_and_vanished_keys_restores_exactly(source, tmp_path):
+def test_a_chain_with_gaps_and_vanished_keys_restores_exactly(source, tmp_path, backup_kind):
     keys = ("cows/k", "status/quiet", "status/busy", "status/gone", "status/back", "status/kept/k", "status/own/k", "log/k", "log/quiet")
     pool(source, "status/own")
     source.put("photos/a", os.urandom(PHOTO_BYTES))
     times = write(source, *keys, rounds=2)
-    source.cli("backup", "--history", tmp_path)
+    source.cli("backup", *backup_kind, tmp_path)
     limit(source, "status/kept")
     limit(source, "status", age="1ms")
     limit(source, "log", count=3)
@@ -84,14 +83,14 @@ def test_a_restore_into_a_gap_has_no_outdated_value_and_can_continue(source, tmp
 
 
 @pytest.mark.deep
-def test_a_limited_pool_does_not_copy_a_shared_pool_inside_it(source, tmp_path):
+def test_a_limited_pool_does_not_copy_a_shared_pool_inside_it(source, tmp_path, backup_kind):
     pool(source, "cams")
     source.put("cams/kept/a", os.urandom(PHOTO_BYTES))
     write(source, "cams/gone", "cams/imported", "cams/gate", rounds=1)
     with sluice.Client(source.url) as client:
         client.put_many([("cams/imported", 1, 1_700_000_000 * 10**9)])
     limit(source, "cams/kept")
-    source.cli("backup", "--history", tmp_path)
+    source.cli("backup", *backup_kind, tmp_path)
     source.ok("PATCH", "pools/cams", {"retention": {"age": "1ms"}})
     for key in "cams/gone", "cams/imported":
         source.delete(key)
@@ -128,11 +127,11 @@ def test_many_keys_vanish_and_a_hold_keeps_others(source, tmp_path):
         assert target.ask("GET", f"objects/status/held?at={held}").body == b"v1"
 
 
-def trim_what_the_full_backup_has(site, folder, build=BUILD):
+def trim_what_the_full_backup_has(site, folder, *options):
     """The shared pool has a limit in bytes throughout, which could have set any cutoff."""
     write(site, "status/quiet", "status/busy")
     limit(site, "status", bytes="1MB")
-    site.cli("backup", "--history", folder, build=build)
+    site.cli("backup", *options, folder)
     write(site, "status/busy", rounds=2)
     limit(site, "status", bytes="1MB", count=1)
     wait_until_trimmed(site, {"status/quiet": 1, "status/busy": 1})
@@ -145,8 +144,8 @@ def assert_restores_no_trimmed_version(folder):
 
 
 @pytest.mark.parametrize("between", [False, pytest.param(True, marks=pytest.mark.deep)], ids=["gap", "earlier_gap"])
-def test_a_loosened_limit_brings_no_version_back(source, tmp_path, between):
-    trim_what_the_full_backup_has(source, tmp_path)
+def test_a_loosened_limit_brings_no_version_back(source, tmp_path, between, backup_kind):
+    trim_what_the_full_backup_has(source, tmp_path, *backup_kind)
     if between:
         source.cli("backup", "--since", tmp_path, tmp_path)
     limit(source, "status", bytes="1MB")
@@ -157,7 +156,7 @@ def test_a_loosened_limit_brings_no_version_back(source, tmp_path, between):
 @pytest.mark.deep
 def test_a_limit_that_was_loosened_at_level_6_brings_no_version_back(released_6, tmp_path):
     with store().use(released_6) as source:
-        trim_what_the_full_backup_has(source, tmp_path, released_6)
+        trim_what_the_full_backup_has(source, tmp_path, "--history")
         limit(source, "status", bytes="1MB")
         upgrade(source, signal.SIGKILL)
         source.cli("backup", "--since", tmp_path, tmp_path)

@@ -47,7 +47,7 @@ def test_a_watch_a_lambda_and_a_disconnected_mirror_miss_nothing(site, tmp_path)
     assert (status["backfill"]["gap"], status["skipped"], numbers(site, "seen/other/k")) == (None, 0, [1, 2, 3, 4])
 
 
-def test_a_backup_chain_continues_and_restores_each_pool_with_its_own_history(tmp_path):
+def test_a_backup_chain_continues_and_restores_each_pool_with_its_own_history(tmp_path, backup_kind):
     keys = ("cows/k", "people/k", "gone/k", "farm/k", "farm/kept/k", "farm/short/k")
     with hasty("--root-shards", "1") as site, hasty("--root-shards", "1") as target:
         pool(site, "farm")
@@ -55,7 +55,7 @@ def test_a_backup_chain_continues_and_restores_each_pool_with_its_own_history(tm
         site.delete("gone/k")
         write(site, "gone/longer", rounds=6)  # so that the numbers of gone/k skip when it returns
         site.delete("gone/longer")
-        site.cli("backup", "--history", tmp_path)
+        site.cli("backup", *backup_kind, tmp_path)
         limit(site, "people", age="30d")
         limit(site, "farm/kept")
         limit(site, "farm/short", count=1)
@@ -85,16 +85,16 @@ def test_a_backup_chain_continues_and_restores_each_pool_with_its_own_history(tm
 
 @pytest.mark.parametrize("waiting", [False, True])
 @pytest.mark.parametrize("policy", [{"count": 1}, {"age": "1ms"}, {"bytes": "1"}])
-def test_a_restored_chain_lacks_what_retention_removed_after_its_first_backup(tmp_path, policy, waiting):
+def test_a_restored_chain_lacks_what_retention_removed_after_its_first_backup(tmp_path, policy, waiting, backup_kind):
     options = "--history-ms-min", "3000", "--root-shards", "2"  # a leader commits its cutoffs with a delay
     keys = "short/a", "short/b", "other/k"
     with Site(*options) as site, Site(*options, nodes=1 if waiting else 3) as target:
         write(site, *keys)
-        site.cli("backup", "--history", tmp_path)
+        site.cli("backup", *backup_kind, tmp_path)
         limit(site, "short", **policy)
         write(site, "short/b")
         wait_until_trimmed(site, {"short/a": 1, "short/b": 1})
-        if waiting:  # then the restore starts retention last
+        if waiting:  # it holds back no version that the source has removed
             broken = tmp_path / "broken"
             broken.touch()
             install_lambda(site, "live", (COPIER % "live" + f"    assert not __import__('os').path.exists('{broken}')").encode(), ".py", retry_ms=600_000, isolation="inprocess")
@@ -103,15 +103,15 @@ def test_a_restored_chain_lacks_what_retention_removed_after_its_first_backup(tm
         (tmp_path / "broken").unlink(missing_ok=True)
         said = target.cli("restore", tmp_path).stderr
         assert retained(target, keys) == retained(site, keys)
-        assert "perhaps" not in said and ("gets its retention once" in said) == waiting
+        assert "perhaps" not in said
 
 
 @pytest.mark.parametrize("later", [{}, {"count": 3}, {"age": "30d"}])
-def test_a_restored_chain_lacks_what_a_former_limit_removed(tmp_path, later):
+def test_a_restored_chain_lacks_what_a_former_limit_removed(tmp_path, later, backup_kind):
     keys = "short/a", "short/b", "other/k"
     with hasty("--root-shards", "1") as site, hasty("--root-shards", "1") as target:
         write(site, *keys)
-        site.cli("backup", "--history", tmp_path)
+        site.cli("backup", *backup_kind, tmp_path)
         limit(site, "short", count=1)
         write(site, "short/b")
         wait_until_trimmed(site, {"short/a": 1, "short/b": 1})

@@ -289,7 +289,7 @@ def test_a_backfill_runs_once_and_a_disabled_lambda_stays_so(store, apply):
     assert "its state is disabled" in apply(site % ", max_hops: 9").stderr and not store.get("lambdas/past").json["enabled"]
 
 
-def test_no_backfill_repeats_after_a_restore(apply, tmp_path):
+def test_no_backfill_repeats_after_a_restore(apply, tmp_path, backup_kind):
     site = """
         objects: {model: {value: 1}}
         lambdas:
@@ -308,7 +308,7 @@ def test_no_backfill_repeats_after_a_restore(apply, tmp_path):
     with Cluster(nodes=1) as first:
         apply(site, to=first)
         relay(first, b"1")
-        first.cli("backup", tmp_path / "backup")
+        first.cli("backup", *backup_kind, tmp_path / "backup")
     with Empty(nodes=1) as second:
         second.cli("restore", tmp_path / "backup")
         relay(second, b"2")

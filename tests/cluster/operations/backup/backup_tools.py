@@ -3,7 +3,11 @@
 import json
 import struct
 
+import pytest
 from harness import BUILD, Empty
+
+# Only the backups of these have the work in progress of lambdas. Neither needs an option for it.
+WRITERS = ["image", pytest.param("0.7.0", marks=pytest.mark.deep)]
 
 
 class Store(Empty):
@@ -52,6 +56,11 @@ class Store(Empty):
 
     def contents(self):
         return {each["key"]: self.client.get(each["key"]).body.decode() for each in self.objects()}
+
+
+def writer_build(request, writer):
+    """The programs of one of WRITERS."""
+    return request.getfixturevalue("released_7") if writer == "0.7.0" else BUILD
 
 
 def blocks(stream):

@@ -8,17 +8,18 @@ import time
 
 import pytest
 from backup_tools import Store, blocks, stream_of
+from sluice_cli import AS_COPY
 
-RECORDS, MARK = 2, 3
+RECORDS, MARK, SHARD = 2, 3, 10
 
 
-@pytest.fixture(scope="module")
-def chain(tmp_path_factory):
+@pytest.fixture(scope="module", params=[(), ("--no-history",)], ids=["image", "copy"])
+def chain(request, tmp_path_factory):
     """A folder with a full and an incremental backup, and the time just before the mistake in the second."""
     folder = tmp_path_factory.mktemp("chain")
     with Store() as store:
         store.put("plan", "first")
-        store.backup("--no-history", folder)
+        store.backup(*request.param, folder)
         good = store.put("plan", "good")["time_ns"]
         store.put("plan", "mistake")
         store.put("litter", "mistake")
@@ -38,8 +39,8 @@ def test_a_restored_or_new_store_does_not_continue_the_old_chain(chain, tmp_path
             assert "restored from a backup" in store.fails("backup", "--since", since, tmp_path)
         assert store.client.call("GET", f"/v1/backup?since={released_token}").status == 410
         assert not list(tmp_path.iterdir())
-        assert store.backup("--since", folder, "--or-full", tmp_path)["kind"] == "history"
-        assert store.backup("--since", tmp_path, "--or-full", tmp_path)["kind"] == "since"
+        assert store.backup("--since", folder, "--or-full", tmp_path)["kind"] == "full"
+        assert store.backup("--since", tmp_path, "--or-full", tmp_path)["kind"] == "incremental"
 
 
 def test_the_nightly_command_starts_a_chain_where_there_is_none(tmp_path):
@@ -50,7 +51,7 @@ def test_the_nightly_command_starts_a_chain_where_there_is_none(tmp_path):
         store.put("plan", "first")
         for since, *target in (tmp_path / "empty",) * 2, (tmp_path / "new",) * 2, (manifest, "--manifest", manifest, tmp_path / "other"):
             assert str(since) in store.fails("backup", "--since", since, *target)
-            assert [store.backup("--since", since, "--or-full", *target)["kind"] for _ in range(2)] == ["history", "since"]
+            assert [store.backup("--since", since, "--or-full", *target)["kind"] for _ in range(2)] == ["full", "incremental"]
             store.works("backup", "--verify", target[-1])
 
 
@@ -70,21 +71,21 @@ def test_the_backup_that_replaces_a_chain_with_history_has_history(tmp_path):
     with Store() as store:
         for key, value in (("reading", "1"), ("reading", "2"), ("secret", "x")):
             store.put(key, value)
-        store.backup("--history", tmp_path)
+        store.backup(AS_COPY, tmp_path)
         store.backup("--since", tmp_path, tmp_path)
         store.works("purge", "secret")
         for since in tmp_path, *sorted(tmp_path.glob("*.json")):
-            assert store.backup("--since", since, "--or-full", tmp_path)["kind"] == "history"
+            assert store.backup("--since", since, "--or-full", AS_COPY, tmp_path)["kind"] == "history"
     with Store() as store:
         store.works("restore", tmp_path)
         assert store.client.get("reading", "?version=1").body == b"1"
 
 
 @pytest.mark.deep
-def test_a_chain_from_the_original_store_is_not_continued_by_its_copy(tmp_path):
+def test_a_chain_from_the_original_store_is_not_continued_by_its_copy(tmp_path, backup_kind):
     with Store() as original, Store() as copy:
         original.put("a", "1")
-        original.backup(tmp_path)
+        original.backup(*backup_kind, tmp_path)
         copy.works("restore", tmp_path)
         original.backup("--since", tmp_path, tmp_path)  # later than the copy's history began
         assert "another history" in copy.fails("backup", "--since", tmp_path, tmp_path)
@@ -94,7 +95,7 @@ def test_a_pool_removal_ends_the_chain_and_a_backup_in_progress(tmp_path):
     with Store() as store:
         store.put_pool("cams", shards=1)
         store.put("cams/gate", "removed")
-        store.backup(tmp_path)
+        store.backup(AS_COPY, tmp_path)
         marks = [block[64:].decode() for kind, block in blocks(stream_of(tmp_path)) if kind == MARK]
         assert store.client.call("GET", f"/v1/backup?cursor={marks[0]}").status == 200
         store.works("pool", "rm", "cams", "--force")
@@ -111,8 +112,8 @@ def test_a_store_with_data_is_refused_before_the_first_write(chain):
         tag = store.client.get("unrelated").headers["ETag"]
         assert '"unrelated"' in store.fails("restore", folder)
         assert '"unrelated"' in store.fails("restore", "-", data=stream_of(folder))
-        last = [block for kind, block in blocks(stream_of(folder)) if kind == RECORDS][-1]
-        assert store.client.call("POST", "/v1/restore?cut=0", last).status == 409
+        kind, last = [(kind, block) for kind, block in blocks(stream_of(folder)) if kind in (RECORDS, SHARD)][-1]
+        assert store.client.call("POST", "/v1/restore?" + ("cut=0" if kind == RECORDS else "image=blocks"), last).status == 409
         assert store.contents() == {"unrelated": "x"} and store.client.get("unrelated").headers["ETag"] == tag
         store.works("rm", "unrelated")
         assert "has data" in store.fails("restore", folder), "a tombstone counts"
@@ -139,7 +140,7 @@ def test_a_restore_continues_only_forward_and_only_until_a_client_writes(chain, 
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("options", [(), ("--no-history",)], ids=["history", "full"])
+@pytest.mark.parametrize("options", [(AS_COPY,), ("--no-history",)], ids=["history", "full"])
 def test_a_backup_of_a_restored_store_begins_after_the_cutoff_of_retention(options, tmp_path):
     first, second = tmp_path / "first", tmp_path / "second"
     with Store() as store:
@@ -153,7 +154,7 @@ def test_a_backup_of_a_restored_store_begins_after_the_cutoff_of_retention(optio
         assert store.put_pool("farm", retention={"age": time.time_ns() - at}).status == 200
         store.wait_for(lambda: store.client.call("GET", f"/v1/objects?at={at}").status == 410, 20, "there is no cutoff")
         assert store.put_pool("farm", retention={}).status == 200
-        assert int(store.backup("--history", second)["cut_ns"]) > at
+        assert int(store.backup(AS_COPY, second)["cut_ns"]) > at
         assert store.client.call("GET", f"/v1/history?from={old}").status == 410
     with Store() as store:
         store.works("restore", second)
@@ -205,7 +206,7 @@ def test_a_stream_is_cut_at_once_when_a_pool_is_removed_under_it():
         for number in range(3):
             store.put(f"film/{number}", "x" * (8 << 20))
         connection = http.client.HTTPConnection("127.0.0.1", store.http_port, timeout=20)
-        connection.request("GET", "/v1/backup")
+        connection.request("GET", "/v1/backup?image=false")
         stream = connection.getresponse()  # unread, so the gateway cannot finish it
         store.works("pool", "rm", "zoo", "--force")
         with pytest.raises(http.client.IncompleteRead):

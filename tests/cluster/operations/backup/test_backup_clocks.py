@@ -6,6 +6,7 @@ import time
 import pytest
 from backup_tools import Store, blocks, stream_of
 from fake_clock import FakeClock
+from sluice_cli import AS_COPY
 
 RECORDS = 2
 REFUSAL = "ahead of this cluster's clocks"
@@ -35,8 +36,9 @@ def post_blocks(target, stream, cut):
 @pytest.mark.parametrize(("fresh", "options", "announced"), [
     (False, [], True),
     (True, [], True),
-    pytest.param(False, ["--history"], True, marks=pytest.mark.deep),
-    pytest.param(False, [], False, marks=pytest.mark.deep),
+    (True, [AS_COPY], True),
+    pytest.param(False, [AS_COPY], True, marks=pytest.mark.deep),
+    pytest.param(False, [AS_COPY], False, marks=pytest.mark.deep),
 ])
 def test_a_restore_waits_for_a_small_lead(tmp_path, fresh, options, announced):
     with Store(nodes=3) as target:
@@ -51,11 +53,12 @@ def test_a_restore_waits_for_a_small_lead(tmp_path, fresh, options, announced):
 
 @pytest.mark.deep
 @pytest.mark.parametrize("fresh", [False, True])
-def test_a_large_lead_is_refused_before_any_version_is_written(tmp_path, fresh):
-    stream, at = backup_ahead(tmp_path, 60, fresh)
+def test_a_large_lead_is_refused_before_any_version_is_written(tmp_path, fresh, backup_kind):
+    stream, at = backup_ahead(tmp_path, 60, fresh, backup_kind)
     with Store() as target:
         said = target.fails("restore", tmp_path / "b")
         assert REFUSAL in said and "nothing was restored" in said
-        answer = post_blocks(target, stream, at)[0]
-        assert answer.status == 409 and REFUSAL in answer.json["detail"] and "from version 1 on" in answer.json["detail"]
+        if backup_kind:
+            answer = post_blocks(target, stream, at)[0]
+            assert answer.status == 409 and REFUSAL in answer.json["detail"] and "from version 1 on" in answer.json["detail"]
         assert target.contents() == {}

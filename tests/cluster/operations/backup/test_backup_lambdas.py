@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 from backup_tools import Store
+from sluice_cli import AS_COPY
 
 RELAY = """
 from sluice_lambda import config, on_prefix
@@ -45,14 +46,14 @@ def wait_value(store, key, value):
     store.wait_for(lambda: store.client.get(key).body == value.encode(), 30, f"{key} does not become {value}")
 
 
-def test_a_lambda_resumes_without_repeating_its_effects(tmp_path):
+def test_a_lambda_resumes_without_repeating_its_effects(tmp_path, backup_kind):
     folder = tmp_path / "backups"
     with Store() as store:
         upload(store, tmp_path, "relay", "one", "--config", '{"ratio": 0.30000000000000004}')
         store.put("in/a", "before")
         wait_value(store, "out/in/a", "one before")
-        store.backup(folder)
-        store.backup("--no-lambdas", tmp_path / "without")
+        store.backup(*backup_kind, folder)
+        store.backup(*backup_kind, "--no-lambdas", tmp_path / "without")
         assert b"sluice_lambda" not in next((tmp_path / "without").glob("*.sluice")).read_bytes()
         wanted = lambdas(store)
     with Store() as target:
@@ -66,7 +67,7 @@ def test_a_lambda_resumes_without_repeating_its_effects(tmp_path):
 
 
 @pytest.mark.deep
-def test_graphs_keys_canaries_and_parked_events_come_back(tmp_path):
+def test_graphs_keys_canaries_and_parked_events_come_back(tmp_path, backup_kind):
     folder, key = tmp_path / "backups", tmp_path / "release.key"
     subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
     subprocess.run(["openssl", "pkey", "-in", key, "-pubout", "-out", tmp_path / "release.pub"], check=True)
@@ -82,8 +83,8 @@ def test_graphs_keys_canaries_and_parked_events_come_back(tmp_path):
         upload(store, tmp_path, "relay", "one", "--sign", key, "--isolation", "process", "--config", '{"reject": "x"}')
         store.put("in/bad", "x")
         store.wait_for(lambda: store.client.call("GET", "/v1/lambdas/relay").json["parked_events"], 60, "not parked")
-        stream = store.works("backup", "-")
-        store.backup(folder)
+        stream = store.works("backup", *backup_kind, "-")
+        store.backup(*backup_kind, folder)
         store.works("backup", "--verify", folder)
         wanted = lambdas(store)
     with Store() as target:
@@ -101,10 +102,10 @@ def test_graphs_keys_canaries_and_parked_events_come_back(tmp_path):
 
 
 @pytest.mark.deep
-def test_a_restore_to_a_time_leaves_out_code_uploaded_later(tmp_path):
+def test_a_restore_to_a_time_leaves_out_code_uploaded_later(tmp_path, backup_kind):
     folder = tmp_path / "backups"
     with Store() as store:
-        store.backup(folder)
+        store.backup(*backup_kind, folder)
         upload(store, tmp_path, "relay", "good")
         early, good = store.put("note", "1")["time_ns"], lambdas(store)
         store.backup("--since", folder, folder)
@@ -126,7 +127,7 @@ def test_a_lambda_without_its_file_is_reported_and_the_objects_are_kept(tmp_path
         store.put("a", "1")
         store.put("_sluice/lambdas/relay", "overwritten")
         store.wait_for(lambda: store.client.get("_sluice/lambdas/relay", "?version=1").status == 410, 30, "still kept")
-        assert "lambda relay" in store.fails("backup", folder)
+        assert "lambda relay" in store.fails("backup", AS_COPY, folder)
         assert "lambda relay" in store.fails("backup", "--verify", folder)
         store.works("backup", "--verify", "--no-lambdas", folder)
     with Store() as target:

@@ -15,6 +15,7 @@ import time
 
 import pytest
 from backup_tools import Store
+from sluice_cli import AS_COPY
 
 OPTIONS = ("--history-ms-min", 100)
 PREFIXES = ["a", "a/b", "c", "d"]
@@ -46,7 +47,9 @@ class Site:
         self.versions, self.backups = {}, []
         self.pools = self.store.pools()
         self.created = {}  # when each pool was
-        self.broken = False  # the history changed since the last backup
+        self.broken = False  # the store was restored since the last backup
+        self.removed = False  # a pool was, which only a chain of images outlasts
+        self.image = False  # the last backup is one
         self.lossy = False  # retention may have removed versions
         self.continuable = False  # the last attempt at a backup succeeded
         self.counts = collections.Counter()
@@ -91,31 +94,35 @@ class Site:
         elif prefix and not any(pool.get("shared") and self.pool_of(inner) == prefix for inner, pool in self.pools.items()):
             assert self.store.client.call("DELETE", f"/v1/pools/{prefix}?force=true").status == 200
             self.versions = {key: history for key, history in self.versions.items() if self.pool_of(key) != prefix}
-            self.broken |= self.pools.pop(prefix)["kind"] != "trigger"
+            self.removed |= self.pools.pop(prefix)["kind"] != "trigger"
 
     def let_retention_work(self):
         if self.lossy:
             time.sleep(0.4)
 
+    def is_broken(self):
+        return self.broken or (self.removed and not self.image)
+
     def back_up(self):
-        kind = self.draw.choice(["full", "history"] + ["since"] * 8 if self.continuable else ["full", "history"])
-        options = {"full": ["--no-history"], "history": [], "since": ["--since", self.folder]}[kind]
+        kind = self.draw.choice(["full", "history", "image"] + ["since"] * 8 if self.continuable else ["full", "history", "image"])
+        options = {"full": ["--no-history"], "history": [AS_COPY], "image": [], "since": ["--since", self.folder]}[kind]
         before = set(self.folder.glob("*.sluice"))
         done = self.store.run("backup", *options, self.folder)
         self.continuable = done.returncode == 0
         if done.returncode != 0:
-            assert done.returncode == 3 and kind == "since" and (self.broken or b"was created after" in done.stderr), done.stderr
+            assert done.returncode == 3 and kind == "since" and (self.is_broken() or (not self.image and b"was created after" in done.stderr)), done.stderr
             assert set(self.folder.glob("*.sluice")) == before
             self.counts["refused"] += 1
             return
-        assert not (kind == "since" and self.broken), "an incremental backup crossed a change of history"
+        assert not (kind == "since" and self.is_broken()), "an incremental backup crossed a change of history"
         (file,) = set(self.folder.glob("*.sluice")) - before
         manifest = json.loads(file.with_suffix(".json").read_text())
         chain = [*self.backups[-1].chain, self.backups[-1]] if kind == "since" else []
-        start = chain[0].start if chain else int(manifest["cut_ns"])
+        start = chain[0].start if chain else int(manifest.get("cut_ns", 0))
         versions, pools = copy.deepcopy((self.versions, self.pools))
         self.backups.append(Backup(int(manifest["at_ns"]), start, file, chain, versions, pools, dict(self.created)))
-        self.broken = False
+        self.broken = self.removed = False
+        self.image = self.image if kind == "since" else kind == "image"
         self.counts[kind] += 1
         self.store.works("backup", "--verify", self.folder)
 

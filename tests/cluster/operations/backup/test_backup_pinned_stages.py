@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from backup_tools import Store
+from backup_tools import WRITERS, Store, writer_build
 
 import sluice
 
@@ -46,16 +46,17 @@ def install(store, folder, kind):
 
 
 @pytest.mark.parametrize("kind", ["in order", "range", "graph"])
-def test_a_later_stage_keeps_its_pins_for_old_origins_alone(tmp_path, kind):
+@pytest.mark.parametrize("writer", WRITERS)
+def test_a_later_stage_keeps_its_pins_for_old_origins_alone(request, tmp_path, kind, writer):
     (tmp_path / "broken").touch()
-    with Store() as source, Store() as between, Store() as target:
+    with Store(writer_build(request, writer)) as source, Store() as between, Store() as target:
         for key, value in ("model", "m1"), ("model", "m2"), ("in/old", ""):
             source.put(key, value)
         install(source, tmp_path, kind)
         source.put("in/new", "")
-        source.backup("--no-history", tmp_path / "one")
+        source.backup(tmp_path / "one")
         between.works("restore", tmp_path / "one")
-        between.backup("--no-history", tmp_path / "two")
+        between.backup(tmp_path / "two")
         (tmp_path / "broken").unlink()
         target.works("restore", tmp_path / "two")
         for store in source, between, target:

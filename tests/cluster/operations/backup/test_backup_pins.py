@@ -1,13 +1,13 @@
-"""A backup without history has the replaced versions of resources that waiting and parked events have pinned."""
+"""Images and the backups of 0.7.0 have the replaced versions of resources that waiting and parked events have pinned."""
 
 import pytest
-from backup_tools import Store, blocks, stream_of
+from backup_tools import WRITERS, Store, writer_build
+from sluice_cli import AS_COPY
 
 import sluice
 
 pytestmark = pytest.mark.deep
 
-RECORDS, MARK = 2, 3
 SCORE = """
 import os
 from sluice_lambda import on_prefix, resource
@@ -21,9 +21,9 @@ def score(event, context):
 """
 
 
-@pytest.fixture
-def store():
-    with Store() as running:
+@pytest.fixture(params=WRITERS)
+def store(request):
+    with Store(writer_build(request, request.param)) as running:
         yield running
 
 
@@ -71,13 +71,11 @@ def result(target):
     return target.wait_for(outcome, 120, "the event does not run")
 
 
-def test_a_backfill_gets_its_replaced_model_and_no_other_history(store, target, tmp_path):
+def test_a_backfill_gets_its_replaced_model(store, target, tmp_path):
     store.put_pool("models", shards=2)
     replace_models(store, ["model", "models/b", "models/c"])
     start_backfill(store, tmp_path, {"model": 2, "models/b": 3, "models/c": "latest"})
-    store.backup("--no-history", tmp_path / "b")
-    for unneeded in b"an old frame", b"m1 of model", b"m2 of models/b", b"m3 of models/c":
-        assert unneeded not in stream_of(tmp_path / "b")
+    store.backup(tmp_path / "b")
     store.put("model", "m5")
     store.backup("--since", tmp_path / "b", tmp_path / "b")
     store.works("backup", "--verify", tmp_path / "b")
@@ -85,7 +83,8 @@ def test_a_backfill_gets_its_replaced_model_and_no_other_history(store, target, 
     assert [target.client.get(key).body for key in ("model", "models/b")] == [b"m5", b"m4 of models/b"]
 
 
-@pytest.mark.parametrize("options", [["--no-history"], []])
+@pytest.mark.parametrize("store", ["0.7.0"], indirect=True)
+@pytest.mark.parametrize("options", [[], ["--history"]])
 def test_a_restore_names_what_a_later_backfill_needs_from_before_its_chain(store, target, tmp_path, options):
     replace_models(store)
     store.put("in/a", "replaced")
@@ -94,18 +93,10 @@ def test_a_restore_names_what_a_later_backfill_needs_from_before_its_chain(store
     start_backfill(store, tmp_path, {"model": 2})
     store.backup("--since", tmp_path / "b", tmp_path / "b")
     said = target.cli("restore", tmp_path / "b").stderr
-    assert [each in said for each in ('version 2 of "model", which', 'version 1 of "in/a", which')] == ["--no-history" in options] * 2, said
+    assert [each in said for each in ('version 2 of "model", which', 'version 1 of "in/a", which')] == [not options] * 2, said
 
 
-def test_a_finished_backfill_adds_nothing(store, tmp_path):
-    replace_models(store)
-    start_backfill(store, tmp_path, {"model": 2})
-    (tmp_path / "broken").unlink()
-    assert result(store) == "m2"
-    store.backup("--no-history", tmp_path / "b")
-    assert b"m2 of model" not in stream_of(tmp_path / "b")
-
-
+@pytest.mark.parametrize("store", ["0.7.0"], indirect=True)
 @pytest.mark.parametrize("kind", ["hold", "event times", "long key", "deleted"])
 def test_a_pin_is_kept_in_unusual_stores_too(store, target, tmp_path, kind):
     key = "k" * 900 if kind == "long key" else "model"
@@ -116,7 +107,7 @@ def test_a_pin_is_kept_in_unusual_stores_too(store, target, tmp_path, kind):
     if kind == "deleted":
         assert store.client.call("DELETE", "/v1/objects/model").status == 200
     start_backfill(store, tmp_path, {key: 2})
-    store.backup("--no-history", tmp_path / "b")
+    store.backup(tmp_path / "b")
     assert finish(target, tmp_path) == "m2"
     assert target.client.get(key).status == store.client.get(key).status
 
@@ -125,43 +116,44 @@ def test_a_parked_event_gets_its_replaced_model(store, target, tmp_path):
     replace_models(store)
     start_backfill(store, tmp_path, {"model": 2}, retry_ms=1)
     store.wait_for(lambda: status(store)["parked_events"], 60, "nothing is parked")
-    store.backup("--no-history", tmp_path / "b")
-    assert b"an old frame" not in stream_of(tmp_path / "b")
+    store.backup(tmp_path / "b")
     (tmp_path / "broken").unlink()
     target.works("restore", tmp_path / "b")
     target.works("lambda", "replay", "score")
     assert result(target) == "m2"
 
 
-@pytest.mark.parametrize("options", [["--no-history"], []])
-def test_the_restored_store_passes_the_pin_on(store, target, tmp_path, options):
+def test_the_restored_store_passes_the_pin_on(store, target, tmp_path):
     replace_models(store)
     start_backfill(store, tmp_path, {"model": 2})
-    store.backup("--no-history", tmp_path / "b")
+    store.backup(tmp_path / "b")
     for _ in range(2):
         target.works("restore", tmp_path / "b")
-    target.backup(*options, tmp_path / "second")
+    target.backup(tmp_path / "second")
     target.stop()
     with Store() as third:
         assert finish(third, tmp_path, "second") == "m2"
 
 
-def test_a_stream_resumes_among_pinned_versions(store, target, tmp_path):
-    def stream(query):
-        return [(kind, block[64:]) for kind, block in blocks(memoryview(store.client.call("GET", f"/v1/backup?{query}").body))]
+@pytest.mark.parametrize("store", ["image"], ids=["copy"], indirect=True)
+@pytest.mark.parametrize("option", [AS_COPY, "--no-history"])
+def test_a_parked_event_of_a_copy_of_versions_never_gets_another_model(store, target, tmp_path, option):
+    replace_models(store)
+    start_backfill(store, tmp_path, {"model": 2}, retry_ms=1)
+    store.wait_for(lambda: status(store)["parked_events"], 60, "nothing is parked")
+    store.backup(option, tmp_path / "b")
+    (tmp_path / "broken").unlink()
+    target.works("restore", tmp_path / "b")
+    target.works("lambda", "replay", "score")
+    outcome = result(target)
+    assert outcome == "m2" if option == AS_COPY else "model" in outcome[0], outcome
 
-    def records(found):
-        return b"".join(body for kind, body in found if kind == RECORDS)
 
-    key = "k" * 700
+@pytest.mark.long
+def test_a_pinned_model_can_be_large(store, target, tmp_path):
     store.put("model", "m0")
     assert store.client.put("model", b"xl" + bytes(65 << 20)).status == 200
-    replace_models(store, ["model", key])
-    start_backfill(store, tmp_path, {"model": 2, key: 1})
-    whole = stream("history=false")
-    assert b"an old frame" not in records(whole)
-    marks = [index for index, (kind, _) in enumerate(whole) if kind == MARK]
-    for index in marks[:2] + marks[-8:]:
-        assert records(stream(f"cursor={bytes(whole[index][1]).decode()}")) == records(whole[index:])
-    store.backup("--no-history", tmp_path / "b")
-    assert finish(target, tmp_path) == "xlm1"
+    replace_models(store)
+    start_backfill(store, tmp_path, {"model": 2})
+    store.backup(tmp_path / "b")
+    assert finish(target, tmp_path) == "xl"

@@ -33,7 +33,8 @@ def download(caller, transport, **fields):
 def content_of(stream):
     kind, block = next(blocks(stream))
     assert kind == BEGIN
-    return json.loads(block[64:])["content"]
+    begin = json.loads(block[64:])
+    return {"map": begin["map"]} if "image" in begin else settled(begin["content"])
 
 
 def settled(content):
@@ -87,13 +88,13 @@ def test_it_describes_the_site_as_the_command_does(source, tmp_path, role, optio
     caller.cli("backup", *options, tmp_path)
     for transport in TRANSPORTS:
         stream = download(caller, transport, **fields)
-        assert settled(content_of(stream)) == settled(content_of(stream_of(tmp_path)))
+        assert content_of(stream) == content_of(stream_of(tmp_path))
         assert (source.writer.token.encode() in stream) == (b'"verifier"' in stream) == (role == "root" and "no_tokens" not in fields)
 
 
 @pytest.mark.parametrize("transport", TRANSPORTS)
 def test_a_stream_resumes(source, transport):
-    whole = list(blocks(download(source.root, transport)))
+    whole = list(blocks(download(source.root, transport, no_mirrors=True)))
     first = next(index for index, (kind, _) in enumerate(whole) if kind == MARK)
     rest = download(source.root, transport, cursor=whole[first][1][64:].decode())
     assert [block for kind, block in blocks(rest) if kind != MARK] == [block for kind, block in whole[first:] if kind != MARK]

@@ -15,13 +15,13 @@ def kinds(folder):
 def test_it_keeps_whole_chains_and_gives_none_up_for_an_empty_store(tmp_path):
     folder = tmp_path / "backups"
     with Store() as store:
-        for number, (period, expected) in enumerate([("7d", "h"), ("7d", "hs"), ("1ms", "hsh"), ("7d", "hshs"), ("1ms", "hsh")]):
+        for number, (period, expected) in enumerate([("7d", "f"), ("7d", "fi"), ("1ms", "fif"), ("7d", "fifi"), ("1ms", "fif")]):
             store.put("gate", str(number))
             made = int(store.backup("--keep", "2", "--full-every", period, folder)["at_ns"])
             wait_for(lambda made=made: time.time_ns() > made + 10**6, what="the store's clock stays ahead")
             assert "".join(each[0] for each in kinds(folder)) == expected
         store.works("backup", "--keep", "1", folder)
-        assert kinds(folder) == ["history", "since"]
+        assert kinds(folder) == ["full", "incremental"]
 
         with (folder / ".partial-1").open("w") as in_use:
             fcntl.flock(in_use, fcntl.LOCK_EX)
@@ -40,9 +40,9 @@ def test_it_keeps_whole_chains_and_gives_none_up_for_an_empty_store(tmp_path):
         replacement.works("restore", folder)
         assert replacement.contents() == {"gate": "4"}
         replacement.works("backup", "--keep", "1", folder)
-        assert kinds(folder) == ["history", "since", "since", "history"]
+        assert kinds(folder) == ["full", "incremental", "incremental", "full"]
         replacement.works("backup", "--keep", "1", "--full-every", "1ms", folder)
-        assert kinds(folder) == ["history"]
+        assert kinds(folder) == ["full"]
 
 
 def test_the_chain_of_another_store_is_neither_pruned_nor_hidden(tmp_path):
@@ -57,7 +57,7 @@ def test_the_chain_of_another_store_is_neither_pruned_nor_hidden(tmp_path):
             each.rename(folder / each.name)
         for _ in range(2):
             second.works("backup", "--keep", "1", "--full-every", "1ms", folder)
-        assert foreign.exists() and kinds(folder) == ["history"] * 2
+        assert foreign.exists() and kinds(folder) == ["full"] * 2
         assert f"{foreign} is of another store" in copy.cli("restore", folder).stderr
 
         second.backup(folder)

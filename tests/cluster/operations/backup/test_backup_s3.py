@@ -48,7 +48,7 @@ test "$(rclone cat --include '*.partial' s3:backups/farm | wc -c)" = 300000
 nightly_fails_with RCLONE_CONFIG_S3_SECRET_ACCESS_KEY=mistyped
 echo locked | sluice put gate
 bash -c "$NIGHTLY"
-test "$(jq -r .kind last.json)" = since
+test "$(jq -r .kind last.json)" = incremental
 
 start_store 8090
 bash -c "$RESTORE"

@@ -34,13 +34,13 @@ def quotas(site):
     return {each["prefix"]: {name: each[name] for name in ("bytes", "objects", "shards", "rate") if name in each} for each in site.http().call("GET", "/v1/quotas").json["quotas"]}
 
 
-def test_quotas_come_back_even_if_they_are_exceeded(tmp_path):
+def test_quotas_come_back_even_if_they_are_exceeded(tmp_path, backup_kind):
     with Site() as source, Site() as target:
         target.ok("PUT", "quotas/own", {"objects": 7})
         for prefix in "farm", "own", "removed":
             source.put(f"{prefix}/a", b"x")
             source.ok("PUT", f"quotas/{prefix}", {"objects": 0})
-        source.cli("backup", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         target.cli("restore", tmp_path)
         source.ok("DELETE", "quotas/removed")
         source.put("removed/b", b"x")
@@ -73,6 +73,19 @@ def test_an_open_window_runs_once_with_all_its_versions(tmp_path, ahead):
         wait_for(lambda: target.http().get(f"copied/counts/{start}").body == b"5", what="the next lambda misses the window")
         target.cli("restore", "--only-lambdas", tmp_path)
         assert not open_windows(target) and target.http().get(f"counts/{start}").headers["Sluice-Version"] == "1"
+
+
+@pytest.mark.deep
+def test_a_window_whose_versions_a_copy_lacks_is_named_and_parked(tmp_path):
+    with Site() as source, Site() as target:
+        source.ok("PUT", "pools/scales", {"shards": 1, "lateness": 3 * SECOND})
+        install_lambda(source, "windows", WINDOWS)
+        start = source.now() // SECOND * SECOND
+        stored = [source.ok("PUT", "objects/scales/cow", b"x", Sluice_Object_Time=str(start + number)) for number in range(3)]
+        source.cli("backup", "--no-history", "--at", max(int(each["time_ns"]) for each in (*stored, *wait_for(lambda: open_windows(source)))), tmp_path)
+        assert "older versions in the open windows of the lambda windows" in target.cli("restore", tmp_path).stderr
+        (parked,) = wait_for(lambda: target.ok("GET", "lambdas/windows")["parked_events"])
+        assert "no longer kept" in parked["error"] and target.http().get(f"counts/{start}").status == 404
 
 
 @pytest.mark.deep
@@ -218,12 +231,12 @@ def test_the_site_of_a_released_cluster_is_restored_or_listed(release, tmp_path)
         old.backup(tmp_path / "own")
         upgrade(old)
         old.cli("backup", "--no-history", tmp_path / "cut")
-        old.cli("backup", tmp_path / "history")
-    for name in "own", "cut", "history":
+        old.cli("backup", tmp_path / "image")
+    for name in "own", "cut", "image":
         whole = release.level >= 5 or name != "own"
         with Site() as target:
             assert ("restored 1 hold," if whole else "any quotas: the backup does not record them") in target.cli("restore", tmp_path / name).stderr
             assert quotas(target) == ({"farm": {"objects": 5}} if whole and level_4 else {})
-            if name == "history":
+            if name == "image":
                 assert target.http().get("farm/cow", "?at=" + target.ok("GET", "holds/audit")["at_ns"]).body == b"held"
                 assert [each["state"] for each in target.ok("GET", "mirrors")["mirrors"]] == ["paused"] * level_4

@@ -32,11 +32,11 @@ def store(tmp_path):
         yield running
 
 
-def test_a_restored_lambda_counts_on(store, tmp_path):
+def test_a_restored_lambda_counts_on(store, tmp_path, backup_kind):
     first, both = tmp_path / "first", tmp_path / "both"
     count(store, "in/a", "x", 1)
     count(store, "in/b", "x", 1)
-    store.backup(both)
+    store.backup(*backup_kind, both)
     first.mkdir()
     for path in both.iterdir():
         (first / path.name).write_bytes(path.read_bytes())

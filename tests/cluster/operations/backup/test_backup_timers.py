@@ -16,13 +16,13 @@ def remind(event, context):
 """
 
 
-def test_a_restored_timer_fires_once(tmp_path):
+def test_a_restored_timer_fires_once(tmp_path, backup_kind):
     (tmp_path / "reminder.py").write_text(REMINDER)
     with Store() as store, Store() as target:
         store.works("lambda", "put", tmp_path / "reminder.py")
         store.put("start", "milk")
         store.wait_for(lambda: store.client.get("set").status == 200, 30, "the timer is not set")
-        store.backup(tmp_path / "backup")
+        store.backup(*backup_kind, tmp_path / "backup")
         target.works("restore", tmp_path / "backup")
         target.wait_for(lambda: not target.client.call("GET", "/v1/objects?prefix=_sluice/state/").json["objects"], 30, "the timer stays")
         target.wait_for(lambda: target.client.get("reminded").status == 200, 30, "the timer has not run")

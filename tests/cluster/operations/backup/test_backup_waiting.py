@@ -1,4 +1,6 @@
-"""Events that wait for a lambda during a backup run after its restore: once, in order, and at their own cut."""
+"""Events that wait for a lambda during a backup run after its restore: once, in order, and at their own cut.
+
+That holds for images and for the backups of 0.7.0. A copy of versions has only the parked events."""
 
 import json
 import os
@@ -8,9 +10,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from backup_tools import Store, blocks, stream_of
-from harness import Empty
+from backup_tools import WRITERS, Store, blocks, stream_of, writer_build
+from harness import BUILD, Empty
 from mirror_sites import Site
+from sluice_cli import AS_COPY
 from token_tools import secured
 
 import sluice
@@ -64,11 +67,27 @@ def restore(store, *arguments):
     return done.stderr.decode()
 
 
-@pytest.fixture
-def store(request):
-    with Store(nodes=getattr(request, "param", 1)) as running:
+def restore_waiting(target, source, folder, count):
+    """The restore of an image knows nothing of events."""
+    said = restore(target, folder)
+    assert (f"queued {count} waiting event" in said) == (source.build != BUILD) and "moves versions" not in said, said
+    return said
+
+
+def checked(running):
+    with running:
         yield running
         assert not [line for node in running.nodes.values() for line in node.log.read_text().splitlines() if "is corrupt" in line]
+
+
+@pytest.fixture
+def store(request):
+    yield from checked(Store(nodes=getattr(request, "param", 1)))
+
+
+@pytest.fixture(params=WRITERS)
+def source(request):
+    yield from checked(Store(writer_build(request, request.param)))
 
 
 @pytest.fixture
@@ -77,25 +96,25 @@ def target():
         yield running
 
 
-@pytest.mark.parametrize("options", [["--no-history"], pytest.param([], marks=pytest.mark.long)])
-def test_a_backlog_runs_in_order_at_its_own_cuts(store, target, tmp_path, options):
-    store.put_pool("in", shards=1)
-    target.put_pool("in", shards=3)
-    install(store, tmp_path, "copy", extra='value += bytes(context.get("unit").value).decode()')
-    install(store, tmp_path, "newest", "--order", "latest", target="last")
-    store.put("unit", "m")
-    store.put("in/done", "0")
-    await_value(store, "out/done", "0m")
-    await_value(store, "last/done", "0")
+def test_a_backlog_runs_in_order_at_its_own_cuts(source, target, tmp_path):
+    source.put_pool("in", shards=1)
+    if source.build != BUILD:
+        target.put_pool("in", shards=3)
+    install(source, tmp_path, "copy", extra='value += bytes(context.get("unit").value).decode()')
+    install(source, tmp_path, "newest", "--order", "latest", target="last")
+    source.put("unit", "m")
+    source.put("in/done", "0")
+    await_value(source, "out/done", "0m")
+    await_value(source, "last/done", "0")
     for name in "copy", "newest":
-        disable(store, name)
+        disable(source, name)
     for number, unit in enumerate("xyz"):
-        store.put("unit", unit)
+        source.put("unit", unit)
         for key in "abc":
-            store.put(f"in/{key}", str(number))
-    store.backup(*options, tmp_path / "b")
+            source.put(f"in/{key}", str(number))
+    source.backup(tmp_path / "b")
     for _ in range(2):
-        assert "queued 9 waiting events for the lambda copy" in restore(target, tmp_path / "b")
+        restore_waiting(target, source, tmp_path / "b", 9)
     assert not status(target, "copy")["enabled"]
     target.put("in/a", "new")
     for name in "copy", "newest":
@@ -105,67 +124,67 @@ def test_a_backlog_runs_in_order_at_its_own_cuts(store, target, tmp_path, option
     assert values(target, "out/a") == ["0x", "1y", "2z", "newz"]
     assert values(target, "last/b") == ["2"] and values(target, "out/done") == ["0m"]
     assert target.client.call("GET", "/v1/cause/out/b").json["event"]["key"] == "in/b"
-    assert "left out 9 waiting events" in restore(store, "--only-lambdas", tmp_path / "b")
+    assert ("no waiting events" if source.build == BUILD else "left out 9 waiting events") in source.cli("restore", "--only-lambdas", tmp_path / "b", build=BUILD).stderr
     assert not any(each["key"].startswith("_") for each in target.objects())
     assert target.client.call("POST", "/v1/restore?waiting=true", "{}", Content_Type="application/json").status == 400
 
 
 @pytest.mark.parametrize("options", [[], pytest.param(["--deterministic"], marks=pytest.mark.long)])
-def test_a_run_with_unsent_effects_is_finished(store, target, tmp_path, options):
-    store.put("out/full", "")
-    store.works("quota", "put", "out", "--objects", "1")
-    store.wait_for(lambda: store.client.put(f"out/x{time.time_ns()}", b"").status > 400, 30, "the quota has no effect")
+def test_a_run_with_unsent_effects_is_finished(source, target, tmp_path, options):
+    source.put("out/full", "")
+    source.works("quota", "put", "out", "--objects", "1")
+    source.wait_for(lambda: source.client.put(f"out/x{time.time_ns()}", b"").status > 400, 30, "the quota has no effect")
     draw = "" if options else "value = os.urandom(8).hex(); "
-    install(store, tmp_path, "copy", *options, extra=draw + 'context.put("first", value); context.put("second", value)')
-    store.put("in/a", "1")
-    store.wait_for(lambda: values(store, "second"), 30, "no run")
-    store.backup("--no-history", tmp_path / "b")
+    install(source, tmp_path, "copy", *options, extra=draw + 'context.put("first", value); context.put("second", value)')
+    source.put("in/a", "1")
+    source.wait_for(lambda: values(source, "second"), 30, "no run")
+    source.backup(tmp_path / "b")
+    restore_waiting(target, source, tmp_path / "b", 1)
     target.works("quota", "put", "out", "--objects", "100000")
-    assert "queued 1 waiting event for" in restore(target, tmp_path / "b")
-    (drawn,) = values(store, "first")
+    (drawn,) = values(source, "first")
     await_value(target, "out/a", drawn)
     assert values(target, "first") == values(target, "second") == values(target, "out/a") == [drawn]
 
 
 @pytest.mark.long
-def test_retrying_and_parked_events_keep_their_versions(store, target, tmp_path):
+def test_retrying_and_parked_events_keep_their_versions(source, target, tmp_path):
     broken = tmp_path / "broken"
     broken.touch()
     extra = f'assert value != "bad" or not os.path.exists("{broken}")'
-    store.put_pool("in", shards=1, retention={"count": 1})
-    install(store, tmp_path, "parks", source="p", target="q", extra=extra)
-    install(store, tmp_path, "retries", "--retry-ms", "600000", extra=extra)
+    source.put_pool("in", shards=1, retention={"count": 1})
+    install(source, tmp_path, "parks", source="p", target="q", extra=extra)
+    install(source, tmp_path, "retries", "--retry-ms", "600000", extra=extra)
     for key, value in ("p/a", "bad"), ("p/a", "good"), ("in/a", "bad"), ("in/a", "good"), ("in/b", "good"):
-        store.put(key, value)
-    await_value(store, "q/a", "good")
-    await_value(store, "out/b", "good")
-    store.backup("--history", tmp_path / "b")
+        source.put(key, value)
+    await_value(source, "q/a", "good")
+    await_value(source, "out/b", "good")
+    source.backup("--history", tmp_path / "b")
     broken.unlink()
-    said = restore(target, tmp_path / "b")
-    assert "queued 2 waiting events for the lambda retries" in said and "perhaps" not in said
+    assert "perhaps" not in restore_waiting(target, source, tmp_path / "b", 2)
+    await_value(target, "out/a", "good")
     assert values(target, "out/a") == ["bad", "good"] and values(target, "out/b") == ["good"]
-    assert target.pools()["in"]["retention"] == store.pools()["in"]["retention"]
+    assert target.pools()["in"]["retention"] == source.pools()["in"]["retention"]
     target.works("lambda", "replay", "parks")
     target.wait_for(lambda: target.client.get("q/a", "?version=2").body == b"bad", 60, "the replay writes nothing")
     assert target.client.get("q/a").body == b"good"
 
 
 @pytest.mark.long
-def test_a_later_backup_replaces_the_backlog_and_a_restored_one_is_backed_up(store, target, tmp_path):
+def test_a_later_backup_replaces_the_backlog_and_a_restored_one_is_backed_up(source, target, tmp_path):
     chain = tmp_path / "chain"
-    install(store, tmp_path, "copy", extra='assert value != "bad"')
-    disable(store, "copy")
-    store.put("in/a", "1")
-    store.backup("--no-history", chain)
+    install(source, tmp_path, "copy", extra='assert value != "bad"')
+    disable(source, "copy")
+    source.put("in/a", "1")
+    source.backup(chain)
     restore(target, chain)
-    store.works("lambda", "enable", "copy")
-    await_value(store, "out/a", "1")
-    disable(store, "copy")
+    source.works("lambda", "enable", "copy")
+    await_value(source, "out/a", "1")
+    disable(source, "copy")
     for value in "2", "bad", "3":
-        store.put("in/a", value)
-    store.backup("--since", chain, chain)
+        source.put("in/a", value)
+    source.backup("--since", chain, chain)
     restore(target, chain)
-    target.backup("--no-history", tmp_path / "again")
+    target.backup(tmp_path / "again")
     with Store() as third:
         restore(third, tmp_path / "again")
         for each in target, third:
@@ -176,45 +195,45 @@ def test_a_later_backup_replaces_the_backlog_and_a_restored_one_is_backed_up(sto
 
 
 @pytest.mark.long
-def test_an_event_that_waits_for_a_join_runs(store, target, tmp_path):
-    store.works("pool", "put", "sensor", "--lateness", "20s")
+def test_an_event_that_waits_for_a_join_runs(source, target, tmp_path):
+    source.works("pool", "put", "sensor", "--lateness", "20s")
     extra = 'value = bytes(context.get("sensor/t", event_time=event.object_time_ns).value)'
-    install(store, tmp_path, "copy", "--wait-for", "sensor/", extra=extra)
-    store.put("sensor/t", "before")
-    store.put("in/a", "")
-    store.put("sensor/t", "after")
-    store.backup("--no-history", tmp_path / "b")
-    assert "queued 1 waiting event" in restore(target, tmp_path / "b")
+    install(source, tmp_path, "copy", "--wait-for", "sensor/", extra=extra)
+    source.put("sensor/t", "before")
+    source.put("in/a", "")
+    source.put("sensor/t", "after")
+    source.backup(tmp_path / "b")
+    restore_waiting(target, source, tmp_path / "b", 1)
     await_value(target, "out/a", "before")
 
 
 @pytest.mark.long
-def test_a_long_backlog_is_read_from_disk(store, target, tmp_path):
-    install(store, tmp_path, "copy")
-    disable(store, "copy")
+def test_a_long_backlog_is_read_from_disk(source, target, tmp_path):
+    install(source, tmp_path, "copy")
+    disable(source, "copy")
     for number in range(1100):
-        store.put("in/a", str(number))
-    store.nodes[1].kill()
-    store.nodes[1].start()
-    store.backup("--no-history", tmp_path / "b")
-    assert "queued 1100 waiting events" in restore(target, tmp_path / "b")
+        source.put("in/a", str(number))
+    source.nodes[1].kill()
+    source.nodes[1].start()
+    source.backup(tmp_path / "b")
+    restore_waiting(target, source, tmp_path / "b", 1100)
     target.works("lambda", "enable", "copy")
     await_value(target, "out/a", "1099")
     assert values(target, "out/a") == [str(number) for number in range(1100)]
 
 
 @pytest.mark.long
-def test_events_that_have_passed_lagging_keys_do_not_wait(store, target, tmp_path):
-    store.put_pool("in", shards=1)
-    install(store, tmp_path, "copy", "--retry-ms", "3600000", extra='assert value != "bad"')
+def test_events_that_have_passed_lagging_keys_do_not_wait(source, target, tmp_path):
+    source.put_pool("in", shards=1)
+    install(source, tmp_path, "copy", "--retry-ms", "3600000", extra='assert value != "bad"')
     for number in range(40):
-        store.put(f"in/slow{number}", "bad")
+        source.put(f"in/slow{number}", "bad")
     for number in range(30):
-        store.put(f"in/fast{number}", "1")
-        await_value(store, f"out/fast{number}", "1")
+        source.put(f"in/fast{number}", "1")
+        await_value(source, f"out/fast{number}", "1")
         time.sleep(0.1)  # checkpoints begin after a second
-    store.backup("--no-history", tmp_path / "b")
-    assert "queued 40 waiting events" in restore(target, tmp_path / "b")
+    source.backup(tmp_path / "b")
+    restore_waiting(target, source, tmp_path / "b", 40)
 
 
 FAN_IN = """
@@ -239,23 +258,23 @@ def await_handled(store, name, count):
 
 @pytest.mark.deep
 @pytest.mark.parametrize("cut", ["origin", pytest.param("event", marks=pytest.mark.long)])
-def test_unfinished_fan_ins_complete_once_also_after_a_second_backup(store, target, tmp_path, cut):
-    install_fan_in(store, tmp_path, 3600, "--cut", cut)
-    store.put("in/a", "0")
-    await_value(store, "out/a", "000")
-    disable(store, "right")
-    store.put("in/a", "1")  # its timeout is set
-    await_handled(store, "join", 5)
-    disable(store, "join")
-    store.works("lambda", "enable", "right")
-    store.put("in/a", "2")  # all of its inputs wait
-    await_value(store, "right/a", "2")
-    disable(store, "right")
-    store.put("in/a", "3")  # one is still to be written
-    await_value(store, "left/a", "3")
-    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
+def test_unfinished_fan_ins_complete_once_also_after_a_second_backup(source, target, tmp_path, cut):
+    install_fan_in(source, tmp_path, 3600, "--cut", cut)
+    source.put("in/a", "0")
+    await_value(source, "out/a", "000")
+    disable(source, "right")
+    source.put("in/a", "1")  # its timeout is set
+    await_handled(source, "join", 5)
+    disable(source, "join")
+    source.works("lambda", "enable", "right")
+    source.put("in/a", "2")  # all of its inputs wait
+    await_value(source, "right/a", "2")
+    disable(source, "right")
+    source.put("in/a", "3")  # one is still to be written
+    await_value(source, "left/a", "3")
+    assert "lacks" not in source.cli("backup", tmp_path / "b").stderr
     assert "fan-in" not in restore(target, tmp_path / "b")
-    target.backup("--no-history", tmp_path / "again")
+    target.backup(tmp_path / "again")
     with Store() as third:
         restore(third, tmp_path / "again")
         for each in target, third:
@@ -277,22 +296,22 @@ def join(results, context):
 
 
 @pytest.mark.deep
-def test_unfinished_lists_get_their_own_results_after_a_restore(store, target, tmp_path):
+def test_unfinished_lists_get_their_own_results_after_a_restore(source, target, tmp_path):
     (tmp_path / "join.py").write_text(LISTED)
-    store.works("lambda", "put", tmp_path / "join.py")
-    install(store, tmp_path, "detect", target="found",
+    source.works("lambda", "put", tmp_path / "join.py")
+    install(source, tmp_path, "detect", target="found",
             extra='names = [*map(str, range(int(value)))]; [context.put("crops/" + each, value) for each in names]; value = str(names).replace("\'", chr(34))')
-    install(store, tmp_path, "classify", source="crops", target="classes")
-    store.put("in/a", "1")
-    await_value(store, "out/a", "1,1")
-    disable(store, "classify")
-    store.put("in/a", "2")  # its timeout is set
-    await_handled(store, "join", 3)
-    disable(store, "join")
-    store.put("in/a", "0")
-    store.put("in/a", "3")  # its list waits, and its results are still to be written
-    await_handled(store, "detect", 4)
-    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
+    install(source, tmp_path, "classify", source="crops", target="classes")
+    source.put("in/a", "1")
+    await_value(source, "out/a", "1,1")
+    disable(source, "classify")
+    source.put("in/a", "2")  # its timeout is set
+    await_handled(source, "join", 3)
+    disable(source, "join")
+    source.put("in/a", "0")
+    source.put("in/a", "3")  # its list waits, and its results are still to be written
+    await_handled(source, "detect", 4)
+    assert "lacks" not in source.cli("backup", tmp_path / "b").stderr
     assert "fan-in" not in restore(target, tmp_path / "b")
     for name in "classify", "join":
         target.works("lambda", "enable", name)
@@ -301,45 +320,45 @@ def test_unfinished_lists_get_their_own_results_after_a_restore(store, target, t
 
 
 @pytest.mark.long
-def test_the_timeout_of_a_fan_in_runs_after_a_restore(store, target, tmp_path):
-    install_fan_in(store, tmp_path, 10)
-    store.works("lambda", "rm", "right")
+def test_the_timeout_of_a_fan_in_runs_after_a_restore(source, target, tmp_path):
+    install_fan_in(source, tmp_path, 10)
+    source.works("lambda", "rm", "right")
     for value in "12":
-        store.put("in/a", value)
-    await_handled(store, "join", 4)
-    store.backup("--no-history", tmp_path / "b")
+        source.put("in/a", value)
+    await_handled(source, "join", 4)
+    source.backup(tmp_path / "b")
     restore(target, tmp_path / "b")
     target.wait_for(lambda: sorted(values(target, "out/a")) == ["11-", "22-"], 60, "the timeouts do not run")
 
 
 @pytest.mark.long
-def test_the_time_until_a_restore_does_not_count_toward_a_fan_ins_timeout(store, target, tmp_path):
-    install_fan_in(store, tmp_path, 20)
-    disable(store, "right")
-    store.put("in/a", "1")
-    await_handled(store, "join", 2)
-    store.backup("--no-history", tmp_path / "b")
-    await_value(store, "out/a", "11-")
+def test_the_time_until_a_restore_does_not_count_toward_a_fan_ins_timeout(source, target, tmp_path):
+    install_fan_in(source, tmp_path, 20)
+    disable(source, "right")
+    source.put("in/a", "1")
+    await_handled(source, "join", 2)
+    source.backup(tmp_path / "b")
+    await_value(source, "out/a", "11-")
     restore(target, tmp_path / "b")
     target.works("lambda", "enable", "right")
     assert target.wait_for(lambda: values(target, "out/a"), 60, "the fan-in does not run") == ["111"]
 
 
 @pytest.mark.long
-def test_an_origins_cut_does_not_depend_on_event_times(store, target, tmp_path):
-    install(store, tmp_path, "side", target="side", extra='context.put("timed/a", value, event_time=1.8e9 - int(value) * 1e8)')
-    install(store, tmp_path, "one", target="mid")
+def test_an_origins_cut_does_not_depend_on_event_times(source, target, tmp_path):
+    install(source, tmp_path, "side", target="side", extra='context.put("timed/a", value, event_time=1.8e9 - int(value) * 1e8)')
+    install(source, tmp_path, "one", target="mid")
     reads = '[context.get("side/a"), context.get("timed/a"), [*context.range(prefix="side/", start=event.origin_time_ns)][-1]]'
-    install(store, tmp_path, "two", "--cut", "origin", source="mid", extra=f'value = b"".join(each.value for each in {reads})')
-    store.works("lambda", "set", "side", "--cut", "origin")
-    disable(store, "one")
-    with sluice.Client(store.url) as client:
+    install(source, tmp_path, "two", "--cut", "origin", source="mid", extra=f'value = b"".join(each.value for each in {reads})')
+    source.works("lambda", "set", "side", "--cut", "origin")
+    disable(source, "one")
+    with sluice.Client(source.url) as client:
         for value in "123":
             client.put("in/a", value, event_time=1.7e9)
-    await_value(store, "side/a", "3")
-    store.backup("--no-history", tmp_path / "b")
+    await_value(source, "side/a", "3")
+    source.backup(tmp_path / "b")
     restore(target, tmp_path / "b")
-    target.backup("--no-history", tmp_path / "again")
+    target.backup(tmp_path / "again")
     with Store() as third:
         restore(third, tmp_path / "again")
         for each in target, third:
@@ -348,7 +367,7 @@ def test_an_origins_cut_does_not_depend_on_event_times(store, target, tmp_path):
             assert values(each, "out/a") == ["111", "222", "333"], status(each, "two")
 
 
-@pytest.mark.parametrize("kind", ["chain", pytest.param("cold", marks=pytest.mark.long), pytest.param("plain", marks=pytest.mark.long)])
+@pytest.mark.parametrize("kind", ["chain", "image", pytest.param("cold", marks=pytest.mark.long), pytest.param("plain", marks=pytest.mark.long)])
 def test_a_replay_reads_its_own_side_result_or_stays_parked(store, target, tmp_path, kind):
     broken, backup = tmp_path / "broken", tmp_path / "b"
     broken.touch()
@@ -367,7 +386,7 @@ def test_a_replay_reads_its_own_side_result_or_stays_parked(store, target, tmp_p
     store.wait_for(lambda: len(status(store, "two")["parked_events"]) == 3, 30, "they are not parked")
     if kind == "cold":
         restart(store)
-    store.backup(*{"chain": ["--since", backup], "cold": [], "plain": ["--no-history"]}[kind], backup)
+    store.backup(*{"chain": ["--since", backup], "image": [], "cold": [AS_COPY], "plain": ["--no-history"]}[kind], backup)
     broken.unlink()
     restore(target, backup)
     if kind == "cold":
@@ -406,20 +425,20 @@ def test_a_backup_without_history_has_the_origins_of_objects_that_are_newer_than
 
 
 @pytest.mark.long
-def test_an_origins_cut_has_no_limit_of_side_results(store, target, tmp_path):
-    store.put_pool("many", shards=1)
-    install(store, tmp_path, "side", target="side", extra='[context.put(f"many/{n}", value) for n in range(1000)]')
-    install(store, tmp_path, "one", target="mid")
-    install(store, tmp_path, "two", "--cut", "origin", source="mid", extra='value = context.get("many/999").value')
-    disable(store, "one")
+def test_an_origins_cut_has_no_limit_of_side_results(source, target, tmp_path):
+    source.put_pool("many", shards=1)
+    install(source, tmp_path, "side", target="side", extra='[context.put(f"many/{n}", value) for n in range(1000)]')
+    install(source, tmp_path, "one", target="mid")
+    install(source, tmp_path, "two", "--cut", "origin", source="mid", extra='value = context.get("many/999").value')
+    disable(source, "one")
     names = [f"{number:02}" for number in range(34)]
     for name in names:  # each write of a run is a commit, and only the runs of different keys share a flush
-        store.put(f"in/{name}", name)
+        source.put(f"in/{name}", name)
     for n in range(len(names)):
-        store.wait_for(lambda n=n: store.client.get("many/999", f"?version={n + 1}").status == 200, 300, "the writes stall")
+        source.wait_for(lambda n=n: source.client.get("many/999", f"?version={n + 1}").status == 200, 300, "the writes stall")
     for name in names:
-        await_value(store, f"side/{name}", name)
-    assert "lacks" not in store.cli("backup", "--no-history", "--timeout", "60", tmp_path / "b").stderr
+        await_value(source, f"side/{name}", name)
+    assert "lacks" not in source.cli("backup", "--timeout", "60", tmp_path / "b").stderr
     restore(target, tmp_path / "b")
     target.works("lambda", "enable", "one")
     await_handled(target, "two", len(names))
@@ -447,20 +466,20 @@ def test_a_parked_event_does_not_change_what_a_backup_has_of_later_writes(store,
 
 
 @pytest.mark.long
-def test_a_replay_completes_fan_ins_that_began_in_one_batch_before_the_backlog_limit(store, target, tmp_path):
+def test_a_replay_completes_fan_ins_that_began_in_one_batch_before_the_backlog_limit(source, target, tmp_path):
     broken = tmp_path / "broken"
     broken.touch()
-    store.put_pool("in", shards=1)
-    install_fan_in(store, tmp_path, 3600)
-    install(store, tmp_path, "right", target="right", extra=f'assert not os.path.exists("{broken}")')
+    source.put_pool("in", shards=1)
+    install_fan_in(source, tmp_path, 3600)
+    install(source, tmp_path, "right", target="right", extra=f'assert not os.path.exists("{broken}")')
     batch = {"operations": [{"op": "put", "key": f"in/{key}", "data": value} for key, value in (("a", "MQ=="), ("b", "Mg=="))]}
-    assert store.client.call("POST", "/v1/batch", json.dumps(batch)).status == 200
-    await_handled(store, "join", 4)
-    store.wait_for(lambda: len(status(store, "right")["parked_events"]) == 2, 30, "they are not parked")
+    assert source.client.call("POST", "/v1/batch", json.dumps(batch)).status == 200
+    await_handled(source, "join", 4)
+    source.wait_for(lambda: len(status(source, "right")["parked_events"]) == 2, 30, "they are not parked")
     for pool in "/", "in":
-        store.works("pool", "set", "--yes", pool, "--backlog-age", "1s")
+        source.put_pool(pool.strip("/"), backlog={"age": "1s"})
     time.sleep(1)
-    store.backup("--no-history", tmp_path / "b")
+    source.backup(tmp_path / "b")
     broken.unlink()
     restore(target, tmp_path / "b")
     target.works("lambda", "replay", "right")
@@ -486,17 +505,17 @@ def test_a_fan_in_parks_an_input_whose_origin_the_backup_does_not_identify(store
 
 
 @pytest.mark.long
-def test_a_waiting_stage_reads_its_origins_cut(store, target, tmp_path):
-    install(store, tmp_path, "one", "--cut", "origin", target="mid", extra='context.put("side/a", value)')
+def test_a_waiting_stage_reads_its_origins_cut(source, target, tmp_path):
+    install(source, tmp_path, "one", "--cut", "origin", target="mid", extra='context.put("side/a", value)')
     reads = '[context.get("in/a"), context.get("side/a"), [*context.range("side/a")][-1], [*context.range(prefix="side/", start=event.origin_time_ns)][-1]]'
-    install(store, tmp_path, "two", "--cut", "origin", source="mid", extra=f'value = b"".join(each.value for each in {reads})')
+    install(source, tmp_path, "two", "--cut", "origin", source="mid", extra=f'value = b"".join(each.value for each in {reads})')
     for name in "one", "two":
-        disable(store, name)
+        disable(source, name)
     for value in "123":
-        store.put("in/a", value)
-    store.works("lambda", "enable", "one")
-    await_value(store, "mid/a", "3")
-    store.backup("--no-history", tmp_path / "b")
+        source.put("in/a", value)
+    source.works("lambda", "enable", "one")
+    await_value(source, "mid/a", "3")
+    source.backup(tmp_path / "b")
     restore(target, tmp_path / "b")
     target.works("lambda", "enable", "two")
     await_handled(target, "two", 3)
@@ -504,45 +523,45 @@ def test_a_waiting_stage_reads_its_origins_cut(store, target, tmp_path):
 
 
 @pytest.mark.deep
-def test_a_background_backfill_continues_with_its_pins(store, target, tmp_path):
+def test_a_background_backfill_continues_with_its_pins(source, target, tmp_path):
     broken = tmp_path / "broken"
     broken.touch()
     for value in "123":
-        store.put("in/a", value)
-    store.put("in/b", "2")
-    store.put("in/c", "2")
-    store.put("out/c", "an earlier model's")
-    store.put("model", "m")
-    source = COPY.format(source="in", target="out", extra=f'assert value != "2" or not os.path.exists("{broken}"); value += model.get(context); name = name[0]')
-    (tmp_path / "copy.py").write_text(source + 'from sluice_lambda import resource\nmodel = resource("model")(lambda load: str(load.value, "ascii"))')
-    with sluice.Client(store.url) as client:
+        source.put("in/a", value)
+    source.put("in/b", "2")
+    source.put("in/c", "2")
+    source.put("out/c", "an earlier model's")
+    source.put("model", "m")
+    code = COPY.format(source="in", target="out", extra=f'assert value != "2" or not os.path.exists("{broken}"); value += model.get(context); name = name[0]')
+    (tmp_path / "copy.py").write_text(code + 'from sluice_lambda import resource\nmodel = resource("model")(lambda load: str(load.value, "ascii"))')
+    with sluice.Client(source.url) as client:
         client.put_lambda(tmp_path / "copy.py", isolation="inprocess", retry_ms=600_000, pins={"model": "latest"}, **{"from": "0", "to": "now"})
-    store.put("in/b2", "4")  # shares its output with in/b
-    await_value(store, "out/a", "1m")
-    await_value(store, "out/b", "4m")
-    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
+    source.put("in/b2", "4")  # shares its output with in/b
+    await_value(source, "out/a", "1m")
+    await_value(source, "out/b", "4m")
+    assert "lacks" not in source.cli("backup", tmp_path / "b").stderr
     broken.unlink()
-    assert "queued 4 waiting events" in restore(target, tmp_path / "b")
+    restore_waiting(target, source, tmp_path / "b", 4)
     await_handled(target, "copy", 4)
     assert values(target, "out/a") == ["1m", "2m", "3m"]
     assert [target.client.get(key).body for key in ("out/a", "out/b", "out/c")] == [b"3m", b"4m", b"2m"]
     assert target.client.get("out/b", "?version=2").body == b"2m"
 
 
-def test_a_backfill_that_waits_for_another_continues_too(store, target, tmp_path):
+def test_a_backfill_that_waits_for_another_continues_too(source, target, tmp_path):
     broken = tmp_path / "broken"
     broken.touch()
     for value in "123":
-        store.put("in/a", value)
-    source = COPY.format(source="in", target="out", extra=f'assert value != "3" or not os.path.exists("{broken}")')
-    (tmp_path / "copy.py").write_text(source)
-    with sluice.Client(store.url) as client:
+        source.put("in/a", value)
+    code = COPY.format(source="in", target="out", extra=f'assert value != "3" or not os.path.exists("{broken}")')
+    (tmp_path / "copy.py").write_text(code)
+    with sluice.Client(source.url) as client:
         for version in 3, 1:
             at = str(client.head("in/a", version=version).time_ns)
             client.put_lambda(tmp_path / "copy.py", isolation="inprocess", retry_ms=600_000, **{"from": at, "to": at})
-    store.cli("backup", "--no-history", tmp_path / "b")
+    source.cli("backup", tmp_path / "b")
     broken.unlink()
-    assert "queued 2 waiting events" in restore(target, tmp_path / "b")
+    restore_waiting(target, source, tmp_path / "b", 2)
     await_handled(target, "copy", 2)
     assert target.client.get("out/a").body == b"3" and set(values(target, "out/a")) == {"1", "3"}
 
@@ -565,7 +584,7 @@ def test_backups_of_a_busy_graph_lose_and_repeat_nothing(tmp_path, kind, options
                 number += 1
                 assert all(client.put(f"in/{key}", str(number).encode()).status < 300 for key in "abc")
                 if backup is None and number % 20 == 0:
-                    backup = threads.submit(source.cli, "backup", "--no-history", tmp_path / str(index))
+                    backup = threads.submit(source.cli, "backup", tmp_path / str(index))
             backup.result()
     for index in range(4):
         with Store() as target:
@@ -580,104 +599,76 @@ def test_backups_of_a_busy_graph_lose_and_repeat_nothing(tmp_path, kind, options
 
 
 @pytest.mark.long
-def test_an_overdue_window_gets_the_results_of_waiting_events(store, target, tmp_path):
+def test_an_overdue_window_gets_the_results_of_waiting_events(source, target, tmp_path):
     broken = tmp_path / "broken"
     broken.touch()
-    store.works("pool", "put", "out", "--lateness", "5s")
+    source.works("pool", "put", "out", "--lateness", "5s")
     extra = f'assert value == "1" or not os.path.exists("{broken}"); import time; time.sleep(0.5)'
-    install(store, tmp_path, "copy", "--cut", "origin", "--retry-ms", "600000", extra=extra)
+    install(source, tmp_path, "copy", "--cut", "origin", "--retry-ms", "600000", extra=extra)
     (tmp_path / "sums.py").write_text(
         'from sluice_lambda import on_window\n@on_window("out/", size=1)\n'
         'def sums(window, context): context.put("sum", str(len(list(window.versions()))))')
-    store.works("lambda", "put", tmp_path / "sums.py")
+    source.works("lambda", "put", tmp_path / "sums.py")
     start = int(time.time()) + 1
     for n in 1, 2, 3:
-        assert store.client.call("PUT", "/v1/objects/in/a", str(n), Sluice_Object_Time=str(start * 10**9 + n)).status < 300
-    await_value(store, "out/a", "1")
-    store.wait_for(lambda: time.time() > start + 6, 30, "the window does not close")
-    store.backup("--no-history", tmp_path / "b")
+        assert source.client.call("PUT", "/v1/objects/in/a", str(n), Sluice_Object_Time=str(start * 10**9 + n)).status < 300
+    await_value(source, "out/a", "1")
+    source.wait_for(lambda: time.time() > start + 6, 30, "the window does not close")
+    source.backup(tmp_path / "b")
     broken.unlink()
     restore(target, tmp_path / "b")
     assert target.wait_for(lambda: values(target, "sum"), 60, "the window does not run") == ["3"]
 
 
-@pytest.mark.long
-def test_parked_events_and_unreadable_pools_add_no_history(store, target, tmp_path):
-    store.put_pool("cams", backlog={"bytes": 1000})
-    install(store, tmp_path, "parks", source="p", extra="assert False")
-    store.put("p/a", "")
-    store.wait_for(lambda: status(store, "parks")["parked_events"], 30, "nothing is parked")
-    store.put("cams/a", "old frame")
-    store.put("cams/a", "")
-    assert "with history: 1" in store.cli("backup", "--no-history", tmp_path / "parked").stderr
-    assert b"old frame" not in stream_of(tmp_path / "parked")
-    store.works("lambda", "rm", "parks")
-    install(store, tmp_path, "copy", "--read", "in/", "--write", "out/")
-    disable(store, "copy")
-    for key, value in ("in/a", "1"), ("in/a", "2"), ("cams/a", "old frame" * 1000), ("cams/a", ""):
-        store.put(key, value)
-    store.backup("--no-history", tmp_path / "b")
-    assert b"old frame" not in stream_of(tmp_path / "b")
-    assert "queued 2 waiting events" in restore(target, tmp_path / "b")
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("limit", [["in", "--backlog-age", "5s"], ["cams", "--backlog-bytes", "100000"]])
-def test_a_backup_without_history_stays_within_the_backlog_limits(store, target, tmp_path, limit):
-    store.works("pool", "put", *limit)
+def test_a_copy_of_versions_says_that_it_has_no_waiting_events_and_adds_no_history_for_them(store, target, tmp_path):
     install(store, tmp_path, "copy")
     disable(store, "copy")
-    for key, value in ("in/a", "1"), ("cams/a", "old frame" * 20000), ("cams/a", ""):
-        store.put(key, value)
-    committed = int(store.client.call("GET", "/v1/objects?prefix=in/a").json["objects"][0]["time_ns"])
+    for value in "an old value", "2":
+        store.put("in/a", value)
+    assert "lacks the waiting events" in store.cli("backup", "--no-history", tmp_path / "b").stderr
+    assert b"an old value" not in stream_of(tmp_path / "b")
+    assert "the backlog of the lambda copy" in restore(target, tmp_path / "b")
+    target.works("lambda", "enable", "copy")
+    target.put("in/a", "3")
+    await_value(target, "out/a", "3")
+    assert values(target, "out/a") == ["3"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("source", ["0.7.0"], indirect=True)
+def test_a_restore_names_the_events_that_0_7_0_left_out(source, target, tmp_path):
+    source.works("pool", "put", "in", "--backlog-age", "5s")
+    install(source, tmp_path, "copy")
+    disable(source, "copy")
+    committed = int(source.put("in/a", "1")["time_ns"])
     time.sleep(5 + max(0, committed - time.time_ns()) / 1e9)  # a new cluster's timestamps can lead the clock
-    for key, value in ("cams/a", ""), ("in/a", "2"), ("in/a", "3"):
-        store.put(key, value)
-    assert "need a backup with history" in store.cli("backup", "--no-history", tmp_path / "b").stderr
-    assert b"old frame" not in stream_of(tmp_path / "b")
+    for value in "23":
+        source.put("in/a", value)
+    source.backup(tmp_path / "b")
     assert "need a backup with history" in restore(target, tmp_path / "b")
     target.works("lambda", "enable", "copy")
     await_value(target, "out/a", "3")
     assert values(target, "out/a") == ["2", "3"]
-    assert "lacks" not in store.cli("backup", "--history", tmp_path / "all").stderr
-    assert stream_of(tmp_path / "all").count(b'"lambda":"copy"') == 3
-    store.backup("--since", tmp_path / "b", tmp_path / "b")
+    source.backup("--since", tmp_path / "b", tmp_path / "b")
     assert "--no-lambdas" in target.fails("restore", tmp_path / "b")
 
 
 @pytest.mark.long
-def test_a_gap_in_one_prefix_does_not_add_the_history_of_its_neighbors(target, tmp_path):
-    with Store(options=["--history-ms-min", "200"]) as store:
-        for key, value in ("cams/a", "old frame"), ("cams/a", ""), ("short/a", "1"):
-            store.put(key, value)
-        store.works("pool", "put", "/", "--backlog-age", "1s")
-        store.put_pool("in")
-        assert store.put_pool("short", retention={"count": 1}).status < 300
-        install(store, tmp_path, "copy")
-        disable(store, "copy")
-        store.put("in/a", "1")
-        store.put("short/a", "2")
-        store.wait_for(lambda: values(store, "short/a")[0] is None, 60, "retention keeps the version")
-        store.put("in/a", "2")
-        assert "need a backup with history" in store.cli("backup", "--no-history", tmp_path / "b").stderr
-    assert b"old frame" not in stream_of(tmp_path / "b")
-    assert "queued 1 waiting event" in restore(target, tmp_path / "b")
-
-
-@pytest.mark.long
-def test_a_backlog_of_large_values_is_read_from_disk(store, tmp_path):
+def test_a_backlog_of_large_values_is_read_from_disk(store, target, tmp_path):
     install(store, tmp_path, "copy")
     disable(store, "copy")
     for size in [20000, 300000, 5000000] * 4:
-        assert store.client.put("in/a", os.urandom(size)).status < 300
+        assert store.client.put("in/a", os.urandom(size // 2).hex().encode()).status < 300
     store.nodes[1].kill(signal.SIGTERM)
     store.nodes[1].start()
-    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
-    assert stream_of(tmp_path / "b").count(b'"lambda":"copy"') == 12
+    assert "lacks" not in store.cli("backup", tmp_path / "b").stderr
+    restore(target, tmp_path / "b")
+    target.works("lambda", "enable", "copy")
+    target.wait_for(lambda: target.client.call("HEAD", "/v1/objects/out/a?version=12").status == 200, 60, "events are missing")
 
 
 @pytest.mark.long
-def test_backups_find_the_backlog_while_its_leader_fails(tmp_path):
+def test_backups_have_the_backlog_while_its_leader_fails(tmp_path):
     with Empty(nodes=3) as source, ThreadPoolExecutor() as threads:
         install(source, tmp_path, "copy")
         source.client = source.http()
@@ -685,36 +676,17 @@ def test_backups_find_the_backlog_while_its_leader_fails(tmp_path):
         assert all(source.client.put("in/a", b"").status < 300 for _ in range(200))
         leader = source.nodes[source.leader_of("in/a")]
         for index in range(6):
-            backup = threads.submit(source.cli, "backup", "--no-history", "--timeout", "30", tmp_path / str(index))
+            backup = threads.submit(source.cli, "backup", "--timeout", "30", tmp_path / str(index))
             if index == 2:
                 time.sleep(0.05)
                 leader.kill()
             assert "lacks" not in backup.result().stderr
-            assert stream_of(tmp_path / str(index)).count(b'"lambda":"copy"') == 200
-
-
-@pytest.mark.long
-def test_an_idle_lambda_has_no_old_backlog(store, tmp_path):
-    store.works("pool", "put", "/", "--backlog-age", "1s")
-    install(store, tmp_path, "copy")
-    install(store, tmp_path, "unused", "--for-graphs")
-    store.put("in/a", "1")
-    await_value(store, "out/a", "1")
-    for number in range(20):
-        store.put(f"cams/{number}", "")
-    time.sleep(3)
-    assert "lacks" not in store.cli("backup", "--no-history", tmp_path / "b").stderr
-
-
-@pytest.mark.long
-def test_the_search_of_a_huge_backlog_stops(store, tmp_path):
-    store.put_pool("in", shards=1)
-    install(store, tmp_path, "copy")
-    disable(store, "copy")
-    batch = json.dumps({"operations": [{"op": "put", "key": f"in/{n}"} for n in range(1000)]})
-    assert all(store.client.call("POST", "/v1/batch", batch).status == 200 for _ in range(103))
-    assert "first 100,000" in store.cli("backup", "--no-history", "--timeout", "60", tmp_path / "b").stderr
-    assert stream_of(tmp_path / "b").count(b'"lambda":"copy"') == 100000
+    for index in range(2, 6):
+        with Store() as target:
+            restore(target, tmp_path / str(index))
+            target.works("lambda", "enable", "copy")
+            await_handled(target, "copy", 200)
+            assert len(values(target, "out/a")) == 200
 
 
 def outbox_of(key, count=1):
@@ -754,7 +726,7 @@ def test_a_backup_with_lambdas_has_origins_also_after_it_resumes(store, tmp_path
     store.put("in/a", "1")
     await_value(store, "out/a", "1")
     for lambdas, tagged in ("false", False), ("true", True):
-        whole, mark = records(f"lambdas={lambdas}")
+        whole, mark = records(f"image=false&lambdas={lambdas}")
         assert [block[4] >= 8 for block in whole] == [tagged] and records(f"cursor={mark}")[0] == whole
 
 
@@ -780,12 +752,13 @@ def test_a_backup_of_a_restored_store_keeps_every_origin_tag(store, target, tmp_
     disable(store, "join")
     store.put_pool("other", shards=1)
     store.put("old", "")
+    store.backup("--no-history", "--no-lambdas", tmp_path / "b")
     store.put("in/a", "")
     batch = json.dumps({"operations": [{"op": "put", "key": f"other/{n}"} for n in range(1000)]})
     assert all(store.client.call("POST", "/v1/batch", batch).status == 200 for _ in range(5))
-    store.backup("--no-history", tmp_path / "b")
+    store.backup("--since", tmp_path / "b", tmp_path / "b")
     restore(target, tmp_path / "b")
-    target.backup("--no-history", tmp_path / "again")
+    target.backup(AS_COPY, tmp_path / "again")
     tags = origin_tags(tmp_path / "b")
     assert len(tags) == 5002 and [name for name, tag in tags.items() if tag == 0] == [("old", 1)]
     assert origin_tags(tmp_path / "again") == tags

@@ -5,6 +5,7 @@ import json
 import pytest
 from backup_tools import Store
 from lambda_upload import lambda_status
+from sluice_cli import AS_COPY
 
 import sluice
 
@@ -25,17 +26,17 @@ def count(event, context):
 KEYS = [f"weighings/{number}" for number in range(6)]
 
 
-@pytest.fixture(scope="module", params=["history", "latest"])
+@pytest.fixture(scope="module", params=["image", "history", "latest"])
 def restored(request, tmp_path_factory):
     """A restored store with one new version, and its versions as (key, version, commit timestamp)."""
     folder = tmp_path_factory.mktemp("restored")
     with Store() as source:
         written = [(key, source.put(key, '{"kg": 600}')) for key in KEYS * 2]
-        source.backup(*["--no-history"] * (request.param == "latest"), folder)
+        source.backup(*{"image": [], "history": [AS_COPY], "latest": ["--no-history"]}[request.param], folder)
     with Store() as store:
         store.works("restore", folder)
         written = [*written[len(KEYS) * (request.param == "latest") :], ("weighings/new", store.put("weighings/new", '{"kg": 620}'))]
-        yield store, [(key, each["version"], int(each["time_ns"])) for key, each in written], request.param == "history"
+        yield store, [(key, each["version"], int(each["time_ns"])) for key, each in written], request.param != "latest"
 
 
 def test_exports_pages_and_replays_have_them(restored):
@@ -73,14 +74,14 @@ def test_a_backfill_runs_those_of_its_range(restored, tmp_path, name):
     assert (lambda_status(store, name)["backfill"]["gap"] is None) == whole
 
 
-def test_a_site_file_does_not_repeat_its_backfill_after_a_restore(tmp_path):
+def test_a_site_file_does_not_repeat_its_backfill_after_a_restore(tmp_path, backup_kind):
     (tmp_path / "copy.py").write_text(COPY.replace("NAME", "out"))
     (tmp_path / "site.yaml").write_text("lambdas:\n  copy: {file: copy.py, from: 2020-01-01T00:00:00Z}\n")
     with Store() as source, Store() as target:
         source.put("weighings/old", "600")
         source.works("apply", tmp_path / "site.yaml")
         source.wait_for(lambda: source.client.get("out/weighings/old/1").status == 200, 60, "there is no backfill")
-        source.backup(tmp_path / "backups")
+        source.backup(*backup_kind, tmp_path / "backups")
         target.works("restore", tmp_path / "backups")
         target.works("apply", tmp_path / "site.yaml")
         target.put("weighings/old", "601")

@@ -131,7 +131,7 @@ def test_a_site_file_gives_sources_to_a_prefix_that_has_data(store, tmp_path):
     assert timing(store, "tele") == (300, None) and store.http().get("tele/scale").body == b"640"
 
 
-def test_a_restore_brings_back_the_lateness_and_sources_of_every_kind_of_pool(tmp_path):
+def test_a_restore_brings_back_the_lateness_and_sources_of_every_kind_of_pool(tmp_path, backup_kind):
     with Cluster(nodes=1, sluiced_options=("--root-shards", "1")) as source, Empty(nodes=1, sluiced_options=("--root-shards", "1")) as target:
         source.cli("pool", "put", "host", "--shards", 1, "--lateness", "5s", "--sources", "a")
         shared = {"host/outer": {"lateness": "9s", "sources": ["b"]}, "host/outer/inner": {"lateness": "5s", "sources": ["a"]},
@@ -140,7 +140,7 @@ def test_a_restore_brings_back_the_lateness_and_sources_of_every_kind_of_pool(tm
             source.http().put(f"{prefix}/key", b"1")
             source.cli("pool", "put", prefix, "--policy", json.dumps(policy))
         source.cli("pool", "set", "/", "--lateness", "1h", "--sources", "e")
-        source.cli("backup", tmp_path)
+        source.cli("backup", *backup_kind, tmp_path)
         source.cli("pool", "set", "brief", "--lateness", "0")
         source.cli("pool", "set", "old", "--sources", "d")
         source.cli("backup", tmp_path, "--since", tmp_path)
