@@ -6,7 +6,7 @@
 
 const char *sluice__barrier(const struct sluice_client *client)
 {
-    return barrier_holds(client->map) ? client->barrier : NULL;
+    return barrier_awaits_upgrade(client->map) ? client->barrier : NULL;
 }
 
 static bool counts(const struct map_node *node)

@@ -111,7 +111,7 @@ bool sluice_reachable(const struct sluice_client *client)
 
 bool sluice_ready(const struct sluice_client *client)
 {
-    if (client->map == NULL || barrier_holds(client->map) ||
+    if (client->map == NULL || barrier_awaits_upgrade(client->map) ||
         (client->liveness != NULL && !is_fresh(client->liveness->quorum_ns)))
         return false;
     size_t members = 0;

@@ -12,7 +12,7 @@ constexpr uint64_t REPORT_AFTER_NS = 5 * NS_PER_S;
 
 bool barrier__holds(const struct node *self)
 {
-    return self->level_seen < BARRIER_LEVEL && barrier_holds(node__map(self));
+    return self->level_seen < BARRIER_LEVEL && barrier_awaits_upgrade(node__map(self));
 }
 
 void barrier__report(const struct node *self, uint64_t now)

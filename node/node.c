@@ -309,6 +309,12 @@ static const struct map *env_map(void *arg)
     return node__map(arg);
 }
 
+static const char *env_logged_map(void *arg)
+{
+    const struct node *self = arg;
+    return participant_logged_map(self->participant);
+}
+
 static void replay(void *arg, const struct wal_record *record)
 {
     struct recovery *recovery = arg;
@@ -375,6 +381,7 @@ static enum sluice_status open_host(struct node *self)
         .release_ahead = env_release_ahead,
         .owns = groups__owns,
         .map = env_map,
+        .logged_map = env_logged_map,
         .map_apply = groups__map_apply,
         .code = codecs__patch,
         .control = control__request,

@@ -416,6 +416,8 @@ static void told(struct gather *gather)
                   "level", (int)map->level, "map_leader", (int)leader_of(self, MAP_GROUP, &entry), "map_group",
                   shard_json(map, &map->group, self), "nodes", nodes, "shards", shards);
     json_object_set_new(document, "generation", json_integer((json_int_t)map->recovery.generation));
+    if (map->image.phase != MAP_IMAGE_NONE)
+        json_object_set_new(document, "restore", json_string(map_image_explain(&map->image)));
     json_object_set_new(document, "balancing", json_boolean(map->balancing));
     job__answer_document(&self->job, document);
 }

@@ -131,7 +131,7 @@ static void cancel_backfill_go(struct job *job)
         return;
     const struct map_lambda *lambda = map_lambda_find(job->client->map, job->name);
     if (lambda != NULL && job->client->map->history.cause == MAP_HISTORY_RESTORED &&
-        !lambda_backfill__cancellable(lambda))
+        job->client->map->image.at_ns == 0 && !lambda_backfill__cancellable(lambda))
         self->warning =
             json_string("this has stopped nothing; if the backup had an unfinished backfill, its rest runs as "
                         "waiting events, and a backfill from now with skip_backlog skips all waiting events");

@@ -48,6 +48,13 @@ void timeline_add(struct timeline *self, uint64_t from, uint64_t to)
         close_shortest_old_gap(self);
 }
 
+void timeline_add_from(struct timeline *self, const struct timeline *other, uint64_t time)
+{
+    for (const struct timeline_span *span = other->spans; span < other->spans + other->count; span++)
+        if (span->to >= time)
+            timeline_add(self, span->from > time ? span->from : time, span->to);
+}
+
 uint64_t timeline_before(const struct timeline *self, uint64_t now, uint64_t age_ns)
 {
     for (uint32_t i = self->count; i-- > 0;) {

@@ -29,6 +29,8 @@ struct timeline {
 void timeline_add(struct timeline *self, uint64_t from, uint64_t to);
 /* The time that lies `age_ns` of observed time before `now`; 0 if there is none. */
 uint64_t timeline_before(const struct timeline *self, uint64_t now, uint64_t age_ns);
+/* Adds the parts of another timeline's spans from `time` on. */
+void timeline_add_from(struct timeline *self, const struct timeline *other, uint64_t time);
 /* Where the latest gap ends; 0 if there is no gap. */
 uint64_t timeline_gap_end(const struct timeline *self);
 /* Checks spans that come from a peer or a file. */

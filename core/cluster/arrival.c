@@ -101,7 +101,7 @@ void arrival__register(struct participant *self, uint64_t now)
     }
     const char *labels = self->options.labels == NULL ? "" : self->options.labels;
     if (!returns && node->state != MAP_NODE_JOINING && node->incarnation == self->options.incarnation &&
-        node->level_max == MAP_LEVEL && (barrier_holds(map) || strcmp(node->labels, labels) == 0)) {
+        node->level_max == MAP_LEVEL && (barrier_awaits_upgrade(map) || strcmp(node->labels, labels) == 0)) {
         self->register_at_ns = UINT64_MAX; /* until another map says otherwise */
         return;
     }

@@ -126,6 +126,10 @@ static enum sluice_status dispatch(struct edit *edit)
         change__refuse(edit, SLUICE_UNAVAILABLE, "the cluster has not been bootstrapped yet; try again");
         return SLUICE_OK;
     }
+    if (strncmp(name, "image_", 6) == 0 && edit->next->level >= MAP_IMAGE_LEVEL)
+        return change__image(edit, name + 6);
+    if (change__image_forbids(edit, name))
+        return SLUICE_OK;
     if (strcmp(name, PREVIEW_CHANGE) == 0 && edit->next->level >= PREVIEW_LEVEL)
         return preview(edit);
     if (strcmp(name, "node_register") == 0)
@@ -220,9 +224,13 @@ static enum sluice_status finish(struct edit *edit)
         return SLUICE_OK;
     edit->next->epoch++;
     levels__finish(edit);
-    change__stamp_selections(edit);
-    change__stamp_loosenings(edit);
-    change->text = change__follow_stages(edit) == SLUICE_OK ? map_format(edit->next) : NULL;
+    /* An image's pools and lambdas are no change of those that the store had. */
+    const bool compares = edit->next->image.phase != MAP_IMAGE_LOADING;
+    if (compares) {
+        change__stamp_selections(edit);
+        change__stamp_loosenings(edit);
+    }
+    change->text = !compares || change__follow_stages(edit) == SLUICE_OK ? map_format(edit->next) : NULL;
     if (change->text == NULL)
         return SLUICE_MEMORY;
     enum sluice_status status = SLUICE_OK;

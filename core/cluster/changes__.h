@@ -98,6 +98,10 @@ enum sluice_status change__follow_stages(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status change__graph_put(struct edit *edit) SLUICE_MUST_CHECK;
 enum sluice_status change__graph_delete(struct edit *edit) SLUICE_MUST_CHECK;
 
+/* restore.c: the changes named "image_*"; and whether the restore of an image has refused the change with this name. */
+enum sluice_status change__image(struct edit *edit, const char *step) SLUICE_MUST_CHECK;
+bool change__image_forbids(struct edit *edit, const char *name);
+
 /* recovery.c: a forced recovery from a minority. */
 enum sluice_status change__recover(struct edit *edit) SLUICE_MUST_CHECK;
 

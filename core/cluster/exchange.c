@@ -110,7 +110,7 @@ bool participant_withholds(const struct participant *self, uint16_t node)
 {
     const struct participant__peer *peer = &self->peers[node];
     /* Beyond the barrier, an older peer stops at this node's greeting, which precedes everything else. */
-    return peer->greeted ? peer->level_max < BARRIER_LEVEL : barrier_holds(participant_map(self));
+    return peer->greeted ? peer->level_max < BARRIER_LEVEL : barrier_awaits_upgrade(participant_map(self));
 }
 
 static void tell(struct participant *self, uint16_t node)

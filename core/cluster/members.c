@@ -213,6 +213,9 @@ enum sluice_status membership__register(struct edit *edit)
         unchanged(edit);
         return SLUICE_OK;
     }
+    if (node->incarnation != incarnation && !node->compute &&
+        (map->image.phase == MAP_IMAGE_LOADING || map->image.phase == MAP_IMAGE_COPYING))
+        map->image.interrupted = true;
     node->incarnation = incarnation;
     node->level_min = low;
     node->level_max = high;

@@ -85,6 +85,11 @@ const char *participant_map_text(const struct participant *self)
     return map == NULL ? NULL : map == self->told_map ? self->told_text : cluster_map_text(self->cluster);
 }
 
+const char *participant_logged_map(const struct participant *self)
+{
+    return self->cluster == NULL ? NULL : cluster_map_text(self->cluster);
+}
+
 /* A snapshot has replaced the map group's history here: the map is read anew. */
 void participant_installed(struct participant *self, uint32_t group)
 {
@@ -214,6 +219,8 @@ const char *participant_unready(const struct participant *self, bool was_ready)
     const struct map *map = participant_map(self);
     if (map == NULL)
         return "the cluster map is missing";
+    if (map_image_closes(&map->image))
+        return NULL; /* the restore must reach this node */
     const struct readiness found = look_at_replicas(self, map, was_ready ? READY_LAG_MAX : 0);
     const struct map_node *own = map_node_find(map, self->options.node);
     size_t wanted = map_wanted(&map->group) >> self->options.node & 1;

@@ -110,6 +110,8 @@ uint64_t participant_next_ns(const struct participant *self);
  * there is one that knows this node. Its text likewise. */
 const struct map *participant_map(const struct participant *self);
 const char *participant_map_text(const struct participant *self);
+/* For host_env.logged_map. */
+const char *participant_logged_map(const struct participant *self);
 /* A change of the map, from wherever this node stands. No answer: the map itself is the answer. */
 void participant_change(struct participant *self, const char *json, size_t size);
 /* NULL where the map names this process, and every replica that it wants here has a leader, votes and has caught up;

@@ -57,6 +57,7 @@ struct participant {
     uint64_t erase_at_ns;     /* when to look next for what was left of shards that this node holds no more */
     uint32_t erase_from;      /* the first group that was not looked at yet */
     bool erased_left;
+    bool vacant;          /* see image_follow */
     uint32_t erasing;     /* 1 + the group that was left while this node was down, and is being erased; 0: none */
     uint64_t doubt_at_ns; /* when to ask the others next whether this node's replica of the map is the one that is
                              wanted: what is held here says that it is not, and may be behind */

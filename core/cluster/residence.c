@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/cluster/participant__.h"
+#include "core/shard/image/image.h"
 #include "core/shard/scrub/shrink.h"
 #include "core/shard/write/disk.h"
 #include "core/shard/write/mirrored.h"
@@ -69,6 +70,8 @@ static enum sluice_status add_group(struct participant *self, struct host_group 
 {
     enum sluice_status status = erase_before(self, group->group);
     if (status == SLUICE_OK && group->versions == NULL)
+        group->versions = image_take_founded(self->host, group->group, group->epoch);
+    if (status == SLUICE_OK && group->versions == NULL)
         status = self->env.versions(self->env.arg, group, &group->versions);
     bool lost = self->env.lost(self->env.arg, group->group);
     group->lost = lost && !is_young(self, group->group);
@@ -128,6 +131,8 @@ void residence__erase_left(struct participant *self, const struct map *map, uint
                  self->erasing - 1);
     self->erasing = 0;
     self->erase_at_ns = UINT64_MAX; /* until there is another map */
+    if (self->vacant)
+        return;
     while (host_next_left(self->host, self->erase_from, &group, &closed)) {
         const struct map_shard *shard = group == MAP_GROUP ? &map->group : map_shard_find(map, group);
         self->erase_from = group + 1;
@@ -299,7 +304,7 @@ static void follow_map_group(struct participant *self, const struct map *map)
 }
 
 struct leftovers {
-    const struct map *map;
+    const struct map *map; /* NULL: every shard is one */
     uint32_t groups[CLUSTER_SHARDS_MAX];
     size_t count;
 };
@@ -307,7 +312,8 @@ struct leftovers {
 static void find_leftover(void *arg, const struct host_group_status *status)
 {
     struct leftovers *leftovers = arg;
-    if (status->group != MAP_GROUP && map_shard_find(leftovers->map, status->group) == NULL &&
+    if (status->group != MAP_GROUP &&
+        (leftovers->map == NULL || map_shard_find(leftovers->map, status->group) == NULL) &&
         leftovers->count < CLUSTER_SHARDS_MAX)
         leftovers->groups[leftovers->count++] = status->group;
 }
@@ -331,7 +337,7 @@ static void rebuild_outdated(struct participant *self, const struct map *map)
 {
     uint32_t group;
     const struct map_shard *shard = disk_take_outdated(self->host, &group) ? map_shard_find(map, group) : NULL;
-    if (shard == NULL || map->epoch != self->map_epoch_seen || predates(self, map, group))
+    if (shard == NULL || self->vacant || map->epoch != self->map_epoch_seen || predates(self, map, group))
         return;
     LOG_WARN("cluster", "group=%u its data is outdated; erasing this replica to rebuild it", group);
     host_group_remove(self->host, group, true);
@@ -375,13 +381,16 @@ void participant_follow(struct participant *self)
         participant__fail(self, SLUICE_MEMORY, "no memory to apply the cluster map");
         return;
     }
-    leftovers->map = map;
+    self->vacant = image_follow(self->host, map);
+    leftovers->map = self->vacant ? NULL : map;
     host_each_group(self->host, find_leftover, leftovers);
     for (size_t i = 0; i < leftovers->count; i++)
         leave(self, leftovers->groups[i]);
     free(leftovers);
-    for (size_t i = 0; i < map->shard_count && !self->failed; i++)
+    for (size_t i = 0; i < map->shard_count && !self->failed && !self->vacant; i++)
         follow_shard(self, map, &map->shards[i]);
+    if (!self->vacant)
+        image_erase_loaded(self->host);
     self->env.map_came(self->env.arg, map);
     exchange__tell(self);
 }

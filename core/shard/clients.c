@@ -3,6 +3,7 @@
 
 #include "core/shard/bodies/bodies.h"
 #include "core/shard/common/common__.h"
+#include "core/shard/image/image__.h"
 #include "core/shard/machine/machine_runs.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/retention/pins.h"
@@ -65,6 +66,17 @@ static bool take_time(struct host *self, void *link, const struct wire_header *h
     return false;
 }
 
+/* True: the request for a shard was refused. */
+static bool refuse_in_restore(struct host *self, void *link, const struct wire_header *header)
+{
+    if (self->image.restore.phase == MAP_IMAGE_PAUSED &&
+        (header->type != WIRE_WRITE || (header->flags & WIRE_FLAG_ADMIN) != 0))
+        return false;
+    serve__text(self, link, header, header->map_epoch > self->image.map_epoch ? SLUICE_AGAIN : SLUICE_BUSY,
+                map_image_explain(&self->image.restore));
+    return true;
+}
+
 static void dispatch(struct host *self, void *link, const struct wire_header *header, const uint8_t *body)
 {
     if (!take_time(self, link, header))
@@ -81,6 +93,9 @@ static void dispatch(struct host *self, void *link, const struct wire_header *he
         return;
     case WIRE_QUOTA_USAGE:
         quota__serve(self, link, header, body);
+        return;
+    case WIRE_IMAGE_LOAD:
+        image__load(self, link, header, body);
         return;
     case WIRE_STATUS:
     case WIRE_TRANSFER:
@@ -99,7 +114,10 @@ static void dispatch(struct host *self, void *link, const struct wire_header *he
         break;
     }
     struct replica *replica = host__replica(self, header->type == WIRE_MAP_CHANGE ? MAP_GROUP : header->shard);
-    bool of_map = header->type == WIRE_MAP_CHANGE || (header->type == WIRE_TIME && header->shard == MAP_GROUP);
+    bool of_map = header->type == WIRE_MAP_CHANGE ||
+                  ((header->type == WIRE_TIME || header->type == WIRE_IMAGE_READ) && header->shard == MAP_GROUP);
+    if (!of_map && self->image.restore.phase != MAP_IMAGE_NONE && refuse_in_restore(self, link, header))
+        return;
     if (replica == NULL || (replica->group == MAP_GROUP) != of_map) {
         serve__text(self, link, header, SLUICE_STALE_MAP, "this node holds no replica of that shard");
         return;
@@ -113,6 +131,9 @@ static void dispatch(struct host *self, void *link, const struct wire_header *he
         break;
     case WIRE_OUTBOX:
         serve_outbox(replica, link, header, body);
+        break;
+    case WIRE_IMAGE_READ:
+        image__serve(replica, link, header, body);
         break;
     case WIRE_PINS:
         pins__serve(replica, link, header);
@@ -198,6 +219,7 @@ void host_client_writable(struct host *self, void *link)
 void host_client_down(struct host *self, void *link)
 {
     watch__link_down(self, link);
+    image__link_down(self, link);
     for (struct replica *replica = self->replicas; replica != NULL; replica = replica->next) {
         bool idle = replica->paxos.last == replica->paxos.stable; /* then nobody waits for an entry */
         for (uint32_t i = 0; !idle && i < self->options.window; i++)

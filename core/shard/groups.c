@@ -4,6 +4,7 @@
 
 #include "core/shard/bodies/bodies.h"
 #include "core/shard/common/common__.h"
+#include "core/shard/image/image__.h"
 #include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/replication/replication__.h"
@@ -200,8 +201,7 @@ static bool without_vote(const struct replica *self, const struct host_group *gr
     return group->amnesiac || group->lost || (group->since != 0 && added == 0) || added < lost;
 }
 
-/* What the next replica that this process opens is called; all before it, of earlier processes too, are less. */
-static uint64_t next_instance(const struct host *self)
+uint64_t group__next_instance(const struct host *self)
 {
     return (self->options.pairs.incarnation << PAXOS_INSTANCE_BITS) + self->opened;
 }
@@ -236,7 +236,7 @@ static enum sluice_status open_consensus(struct replica *self, const struct host
     struct paxos_options options = {
         .node = host->options.pairs.node,
         .epoch = group->epoch,
-        .instance = next_instance(host),
+        .instance = group__next_instance(host),
         .since = group->since,
         .whole_from = lost,
         .replica_count = group->replica_count,
@@ -293,6 +293,7 @@ static enum sluice_status open_consensus(struct replica *self, const struct host
 void group__destroy(struct replica *self)
 {
     delivered__drop(self);
+    image__forget(self);
     struct host *host = self->host;
     for (struct replica **at = &host->busy; self->busy && *at != NULL; at = &(*at)->busy_next)
         if (*at == self) {
@@ -353,19 +354,24 @@ static enum sluice_status make_room(struct host *self, uint32_t group)
     return SLUICE_OK;
 }
 
-/* Its versions, and the state machine that is made of them. */
-static enum sluice_status open_versions(struct replica *self, const struct host_group *group)
+enum sluice_status group__create_versions(struct host *self, const struct host_group *group, struct versions **out)
 {
-    struct host *host = self->host;
     const struct versions_options options = {
         .group = group->group,
         .epoch = group->epoch,
-        .store = group->memory_only ? NULL : host->options.store,
-        .hot_bytes_max = group->memory_only ? host->options.volatile_bytes_max / 4 : host->options.cache_bytes / 8,
-        .cache = &host->cache,
-        .trash = &host->trash,
+        .store = group->memory_only ? NULL : self->options.store,
+        .hot_bytes_max = group->memory_only ? self->options.volatile_bytes_max / 4 : self->options.cache_bytes / 8,
+        .cache = &self->cache,
+        .trash = &self->trash,
     };
-    enum sluice_status status = self->versions == NULL ? versions_create(&options, &self->versions) : SLUICE_OK;
+    return versions_create(&options, out);
+}
+
+/* Its versions, and the state machine that is made of them. */
+static enum sluice_status open_versions(struct replica *self, const struct host_group *group)
+{
+    enum sluice_status status =
+        self->versions == NULL ? group__create_versions(self->host, group, &self->versions) : SLUICE_OK;
     if (status == SLUICE_OK && group->group != MAP_GROUP)
         status = machine_create(self->versions, &self->machine);
     if (status == SLUICE_OK && self->machine != NULL && group->memory_only)
@@ -579,6 +585,26 @@ static enum sluice_status note_left(struct host *self, const struct left *left)
     return status;
 }
 
+uint64_t group__latest_epoch(struct host *self, uint32_t group)
+{
+    const struct host__recovered *recovered = recovered_of(self, group, false);
+    return recovered == NULL ? 0 : recovered->epoch;
+}
+
+enum sluice_status group__note_founded(struct host *self, const struct host_group *group, uint64_t instance,
+                                       uint64_t ballot, uint64_t step)
+{
+    const struct host__recovered *recovered = recovered_of(self, group->group, false);
+    if (recovered != NULL && recovered->promised > ballot)
+        ballot = recovered->promised;
+    return note_left(self, &(struct left){.group = group->group,
+                                          .memory_only = group->memory_only,
+                                          .epoch = group->epoch,
+                                          .promised = ballot + step,
+                                          .since = group->since,
+                                          .instance = instance});
+}
+
 static void erase(struct replica *replica)
 {
     struct host *self = replica->host;
@@ -587,7 +613,7 @@ static void erase(struct replica *replica)
                               .epoch = replica->epoch,
                               .promised = replica->paxos.promised,
                               .since = replica->paxos.options.since,
-                              .instance = next_instance(self)};
+                              .instance = group__next_instance(self)};
     enum sluice_status status = note_left(self, &left);
     if (status == SLUICE_OK)
         status = versions_erase(replica->versions);
@@ -660,7 +686,7 @@ static enum sluice_status note_erasure(struct host *self, uint32_t group, bool l
 {
     ASSERT(host__replica(self, group) == NULL);
     const struct host__recovered *recovered = recovered_of(self, group, false);
-    struct left left = {.group = group, .later = later, .epoch = 1, .instance = next_instance(self)};
+    struct left left = {.group = group, .later = later, .epoch = 1, .instance = group__next_instance(self)};
     if (recovered != NULL && recovered->epoch > left.epoch)
         left.epoch = recovered->epoch;
     if (recovered != NULL) {

@@ -5,6 +5,7 @@
 #include "core/base/crc.h"
 #include "core/shard/bodies/bodies.h"
 #include "core/shard/common/common__.h"
+#include "core/shard/image/image__.h"
 #include "core/shard/members.h"
 #include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
@@ -121,11 +122,13 @@ void host_destroy(struct host *self)
         return;
     if (self->scrub != NULL)
         scrub__destroy(self);
+    image__link_down(self, NULL);
     while (self->replicas != NULL) {
         struct replica *next = self->replicas->next;
         group__destroy(self->replicas);
         self->replicas = next;
     }
+    image__destroy(self);
     while (self->recovered != NULL) {
         struct host__recovered *next = self->recovered->next;
         group__recovered_clear(self->recovered);
@@ -179,8 +182,10 @@ void host_progressed(struct host *self, const struct wal_progress *progress)
 void host_indexed(struct host *self, uint32_t group, uint64_t revision)
 {
     struct replica *replica = host__replica(self, group);
-    if (replica == NULL)
+    if (replica == NULL) {
+        image__indexed(self, group, revision);
         return;
+    }
     versions_indexed(replica->versions, revision);
     if (trim_compact_upto(replica->versions) > replica->compacted)
         host__busy(replica);
@@ -361,6 +366,8 @@ void host_flush(struct host *self)
     }
     if (self->refill.turns != NULL)
         snapshot__pump(self, now);
+    if (self->image.readers != NULL)
+        image__pump(self);
     for (struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         if (replica->waiting != NULL)
             read__waiting(replica, now);
@@ -408,6 +415,8 @@ uint64_t host_next_ns(const struct host *self)
         next = quota__next_ns(self);
     if (self->scrub != NULL && scrub__next_ns(self) < next)
         next = scrub__next_ns(self);
+    if (self->image.readers != NULL && image__next_ns(self) < next)
+        next = image__next_ns(self);
     for (const struct replica *replica = self->busy; replica != NULL; replica = replica->busy_next) {
         uint64_t watch = watch__next_ns(replica), snapshot = snapshot__next_ns(replica);
         if (replica->install.asker != 0)

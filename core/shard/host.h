@@ -50,6 +50,7 @@ void host_coding_cut(struct host_coding *self, uint32_t count);
 /* With all that it has. Any thread. */
 void host_coding_free(struct host_coding *self);
 
+struct host_group;
 struct map;
 
 /* What the host asks of whoever drives it. `link` is the driver's name for a client's connection. */
@@ -117,6 +118,10 @@ struct host_env {
     void (*late)(void *arg, const struct machine_outcome *outcome);
     /* The current cluster map, or NULL; borrowed until the next call into the host. The hook may be NULL. */
     const struct map *(*map)(void *arg);
+    /* The text of the map as this node's replica of the map group has applied it, or NULL. The hook may be NULL. */
+    const char *(*logged_map)(void *arg);
+    /* The versions of a shard that a restore loads; see host_group.versions. The hook may be NULL. */
+    enum sluice_status (*versions)(void *arg, const struct host_group *group, struct versions **out);
 };
 #define HOST_LINK_PENDING_MAX (1u << 20)
 

@@ -153,6 +153,7 @@ struct replica {
     struct host__surveyed surveyed;
     uint64_t scrub_flushed; /* what it had applied when the scrub last flushed the store; 0: unknown */
     struct shrink shrink;
+    uint32_t image_holds; /* backups that hold compaction and sweeps back; see image/serve.c */
 };
 
 /* What the segments held of a group that was not added yet. */
@@ -203,6 +204,19 @@ struct host__clocks {
     bool logged_skew, logged_lead;
     uint64_t look_ns, transfer_ns; /* monotonic: when each is due */
     uint64_t gap_end;              /* of the timeline, as the peers were told */
+};
+
+/* See image/. */
+struct image__host {
+    struct image__reader *readers;
+    struct image__loaded *loaded;
+    struct map_image restore; /* by the map of `map_epoch`, which the groups have followed */
+    uint64_t map_epoch;
+    uint64_t wiped_since; /* the restore for which this process has erased its shards */
+    /* How far the search for users' versions has come. */
+    uint64_t checked_epoch, checked_ns;
+    uint32_t checked_group, checked_size;
+    char checked_key[KEY_BYTES_MAX];
 };
 
 struct host {
@@ -266,6 +280,7 @@ struct host {
     uint64_t client_ns;           /* when a client asked for something last */
     struct paxos_pace pace;       /* of what replicas are sent that lag, all groups together */
     struct refill__host refill;
+    struct image__host image;
     bool peer_added[PAIRS_NODES_MAX];
     uint8_t peer_version[PAIRS_NODES_MAX]; /* agreed with it; 0: nothing heard yet; PEER_SPEECHLESS: none */
     struct bytes relay_own; /* a large ACCEPT but for its value: it goes with the one that its receiver passes on */
@@ -336,6 +351,8 @@ uint64_t clock__read(struct host *self);
 void clock__begin(struct host *self);
 /* The time of `age_ns` ago, not counting clock steps and downtime; 0 if there is none. */
 uint64_t clock__before(struct host *self, uint64_t age_ns);
+/* The timeline by which that is measured. */
+void clock__timeline(const struct host *self, struct timeline *out);
 bool clock__skewed(const struct host *self);
 /* May a client's request move the hybrid logical clock to `time`? */
 bool clock__may_reach(struct host *self, uint64_t time);
@@ -358,6 +375,16 @@ void group__recovered_clear(struct host__recovered *recovered);
 void group__destroy(struct replica *self);
 /* The records of host_erase_left_later are durable. */
 void group__erase_noted(struct host *self);
+enum sluice_status group__create_versions(struct host *self, const struct host_group *group,
+                                          struct versions **out) SLUICE_MUST_CHECK;
+/* What the next replica that this process opens is called; all before it, of earlier processes too, are less. */
+uint64_t group__next_instance(const struct host *self);
+/* The latest epoch that the WAL has of a group that is not open; 0: none. */
+uint64_t group__latest_epoch(struct host *self, uint32_t group);
+/* Durably: the store has a group that is not open yet, and in which the replica `instance` votes. It has promised a
+ * ballot that is `step` above `ballot`, and above all of this node's earlier promises. */
+enum sluice_status group__note_founded(struct host *self, const struct host_group *group, uint64_t instance,
+                                       uint64_t ballot, uint64_t step) SLUICE_MUST_CHECK;
 void group__tick_all(struct host *self);
 
 /* replica.c: `node` leads the group now; 0: nobody is known to. */

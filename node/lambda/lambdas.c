@@ -172,7 +172,11 @@ void lambdas__map_changed(struct node *node)
     replicas__follow(self);
     next_backfills__follow(&self->next_backfills, node__map(node));
     shared_enable(node__map(node)->lambda_count > 0);
-    enum sluice_status status = lambda_host_apply_map(self->host, node__map(node));
+    /* No lambda runs from the moment when a restore discards the store until it has ended. */
+    struct map map = *node__map(node);
+    if (map.image.phase > MAP_IMAGE_CLOSED)
+        map.lambda_count = 0;
+    enum sluice_status status = lambda_host_apply_map(self->host, &map);
     if (status != SLUICE_OK)
         LOG_WARN("node", "the lambdas of the new map cannot be loaded: %s", sluice_status_text(status));
     atomic_store(&self->changed, true);

@@ -34,6 +34,10 @@ static void describe(uint32_t level, uint64_t nodes, char out[BARRIER_TEXT_BYTES
 
 void barrier_explain(const struct map *map, char out[BARRIER_TEXT_BYTES])
 {
+    if (map_image_closes(&map->image)) {
+        (void)snprintf(out, BARRIER_TEXT_BYTES, "%s", map_image_explain(&map->image));
+        return;
+    }
     uint64_t nodes = 0;
     for (size_t i = 0; i < map->node_count; i++) {
         const struct map_node *node = &map->nodes[i];

@@ -11,6 +11,7 @@
 #include "protocol/lambda/options/lambda_options.h"
 #include "protocol/map/labels.h"
 #include "protocol/map/map_history.h"
+#include "protocol/map/map_image.h"
 #include "protocol/release.h"
 
 struct json_t;
@@ -300,11 +301,22 @@ struct map {
     size_t mirror_count;
     struct map_history history;
     struct map_recovery recovery;
+    struct map_image image;
     /* When the cluster was upgraded to MAP_LEVEL_LOOSENED. Until then, any pool's limits may have been loosened. */
     uint64_t loosened_known_ns;
     bool heals_by_default; /* it was founded at MAP_LEVEL_HEALING or later */
     bool balancing;        /* see core/cluster/balance */
 };
+
+/* The forced recoveries that the shards' state has seen, also those before the restore of an image. */
+static inline uint64_t map_stamp_generation(const struct map *self)
+{
+    return self->recovery.generation + self->image.recoveries;
+}
+/* Has the last image that a running restore has begun also ended? */
+bool map_image_is_loaded(const struct map *self);
+/* The shards whose replicas a restore is still filling. */
+size_t map_image_shards_left(const struct map *self);
 
 /* Parses a document. INVALID with a sentence in `error` (256 bytes); VERSION where the format is newer. map_destroy
  * frees. */

@@ -41,6 +41,10 @@ enum sluice_status map__read_pool_history(const struct map__reading *reading, co
                                           struct map_pool *pool);
 bool map__write_history(const struct map *self, json_t *document);
 
+/* map_image.c */
+enum sluice_status map__read_image(const struct map__reading *reading, const json_t *document);
+bool map__write_image(const struct map *self, json_t *document);
+
 /* shared_pools.c. `item` is the host's. */
 enum sluice_status map__read_shared_pools(const struct map__reading *reading, const json_t *item,
                                           struct map_pool *host);

@@ -4,6 +4,8 @@
 
 #include <stdint.h>
 
+struct json_t;
+
 #define MAP_IMAGE_LEVEL     8U
 #define MAP_IMAGE_SPANS_MAX 128U
 
@@ -26,13 +28,12 @@ enum map_image_part {
 /* All zero: the store was never restored from an image. */
 struct map_image {
     enum map_image_phase phase;
-    uint32_t omitted;     /* enum map_image_part */
-    bool interrupted;     /* a node has restarted, so the restore must begin again */
-    uint64_t since;       /* the epoch of the map that discarded the former shards */
-    uint64_t at_ns;       /* the image's time */
-    uint64_t resumed_ns;  /* when the restored store began to run; the time in between is downtime. 0: not yet */
-    uint64_t recoveries;  /* by how much the original's generation was ahead of this cluster's */
-    uint64_t versions_ns; /* when the original was last restored from versions, or recovered by force; 0: never */
+    uint32_t omitted;    /* enum map_image_part */
+    bool interrupted;    /* a node has restarted, so the restore must begin again */
+    uint64_t since;      /* the epoch of the map that closed the store, and then of the one that discarded its shards */
+    uint64_t at_ns;      /* the image's time */
+    uint64_t resumed_ns; /* when the restored store began to run; the time in between is downtime. 0: not yet */
+    uint64_t recoveries; /* by how much the original's generation was ahead of this cluster's */
     uint32_t span_count;
     struct {
         uint64_t from, to;
@@ -44,5 +45,10 @@ static inline bool map_image_closes(const struct map_image *self)
 {
     return self->phase != MAP_IMAGE_NONE && self->phase != MAP_IMAGE_PAUSED;
 }
+
+/* NULL, or a static sentence on the restore that is running and on what to do. */
+const char *map_image_explain(const struct map_image *self);
+/* Reads pairs of times, which must ascend and end by `at_ns`. False: they do not. */
+bool map_image_read_spans(struct map_image *self, const struct json_t *spans);
 
 #endif

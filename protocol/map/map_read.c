@@ -593,6 +593,8 @@ static enum sluice_status read_document(const struct map__reading *reading, cons
     if (status == SLUICE_OK)
         status = map__read_history(reading, document);
     if (status == SLUICE_OK)
+        status = map__read_image(reading, document);
+    if (status == SLUICE_OK)
         status = read_recovery(reading, json_object_get(document, "recovery"));
     return status;
 }

@@ -35,6 +35,7 @@ static_assert(sizeof(struct record) == 496, "frozen layout");
 struct downtime {
     pthread_mutex_t lock;
     struct record record;
+    struct period restore;
     bool was_ready;      /* since this process started */
     uint64_t noticed_ns; /* when a timeout first met the current period; 0: none has */
     char *path;
@@ -107,6 +108,13 @@ void downtime_note_ready(struct downtime *self, uint64_t now)
     pthread_mutex_unlock(&self->lock);
 }
 
+void downtime_note_restore(struct downtime *self, uint64_t from, uint64_t to)
+{
+    pthread_mutex_lock(&self->lock);
+    self->restore = (struct period){from, to};
+    pthread_mutex_unlock(&self->lock);
+}
+
 void downtime_save(struct downtime *self)
 {
     pthread_mutex_lock(&self->lock);
@@ -140,6 +148,7 @@ struct downtime_extension downtime_extend(struct downtime *self, uint64_t since,
 {
     struct downtime_extension extension = {.due = due};
     pthread_mutex_lock(&self->lock);
+    extend_by(&extension, self->restore, since, span);
     for (uint32_t i = 0; i < PERIODS_MAX; i++)
         extend_by(&extension, self->record.periods[i], since, span);
     if (is_down(self, now)) {

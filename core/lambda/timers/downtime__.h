@@ -15,6 +15,8 @@ struct downtime;
 void downtime_destroy(struct downtime *self);
 /* The node is ready at `now`. It does no I/O. */
 void downtime_note_ready(struct downtime *self, uint64_t now);
+/* The store was restored from an image of the time `from`, and has run since `to`. */
+void downtime_note_restore(struct downtime *self, uint64_t from, uint64_t to);
 /* Writes the file if it is out of date. Only one thread may call this. */
 void downtime_save(struct downtime *self);
 

@@ -709,11 +709,13 @@ void lambda__scheduler_map(struct lambda_host *host, const struct map *map)
     bool pool = map_pool_find(map, RUN_STATE_POOL, strlen(RUN_STATE_POOL)) != NULL;
     if (host->scheduler != NULL) {
         atomic_store(&host->scheduler->has_fan_ins, map->level >= DOWNTIME_LEVEL && has_fan_in(map));
+        downtime_note_restore(host->scheduler->downtime, map->image.at_ns, map->image.resumed_ns);
         save_downtime(host->scheduler);
     }
     for (struct lambda__slot *slot = host->delivery.slots; slot != NULL && host->scheduler != NULL; slot = slot->next) {
         const struct map_lambda *entry = map_lambda_find(map, slot->name);
-        if (pool && slot->identified && (entry == NULL || entry->identity != slot->identity))
+        if (pool && slot->identified && map->image.phase <= MAP_IMAGE_CLOSED &&
+            (entry == NULL || entry->identity != slot->identity))
             order_chore(host, slot, true);
         if (!pool && entry != NULL && (has_timers(entry) || has_timers(entry->canary)))
             order_chore(host, slot, false);

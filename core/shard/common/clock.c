@@ -52,9 +52,27 @@ void clock__begin(struct host *self)
     self->turn_wall = read_at(self, self->turn_ns);
 }
 
+/* A restored store has the original's past. What its own nodes saw pass before the end of the restore is downtime. */
+void clock__timeline(const struct host *self, struct timeline *out)
+{
+    const struct map_image *restore = &self->image.restore;
+    out->count = 0;
+    for (uint32_t i = 0; i < restore->span_count; i++)
+        timeline_add(out, restore->spans[i].from, restore->spans[i].to);
+    if (restore->at_ns != 0)
+        timeline_add(out, restore->at_ns, restore->at_ns);
+    if (restore->at_ns == 0 || restore->resumed_ns != 0)
+        timeline_add_from(out, &self->clocks.steady.timeline, restore->resumed_ns);
+}
+
 uint64_t clock__before(struct host *self, uint64_t age_ns)
 {
-    return timeline_before(&self->clocks.steady.timeline, clock__read(self), age_ns);
+    const uint64_t now = clock__read(self);
+    if (self->image.restore.at_ns == 0)
+        return timeline_before(&self->clocks.steady.timeline, now, age_ns);
+    struct timeline timeline;
+    clock__timeline(self, &timeline);
+    return timeline_before(&timeline, now, age_ns);
 }
 
 bool clock__skewed(const struct host *self)

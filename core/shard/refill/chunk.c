@@ -10,6 +10,7 @@
 #include "core/shard/host__.h"
 #include "core/shard/replication/repair.h"
 #include "core/versions/replication/export.h"
+#include "core/versions/step.h"
 
 static enum sluice_status add_entry(struct replica *self, uint64_t revision, struct export_run *run)
 {
@@ -22,7 +23,7 @@ static enum sluice_status add_entry(struct replica *self, uint64_t revision, str
     return status;
 }
 
-enum sluice_status chunk__gather(struct replica *self, uint64_t last, uint32_t entries_max, struct export_run *run)
+static enum sluice_status gather(struct replica *self, uint64_t last, uint32_t entries_max, struct export_run *run)
 {
     const struct host *host = self->host;
     const uint64_t until_ns = host__now(host) + HOST__PAGE_NS;
@@ -40,6 +41,20 @@ enum sluice_status chunk__gather(struct replica *self, uint64_t last, uint32_t e
         if (status == SLUICE_OK)
             run->next = found + 1;
     }
+    return status;
+}
+
+enum sluice_status chunk__gather_step(struct replica *self, uint64_t last, bool only_one, struct export_run *run,
+                                      struct versions_fetch **fetch)
+{
+    versions_read_as(self->versions, &versions_patient);
+    enum sluice_status status = gather(self, last, only_one ? 1 : EXPORT_ENTRIES_MAX, run);
+    if (!versions_step_end(self->versions, fetch) && status != SLUICE_AGAIN) {
+        run->next = run->first;
+        status = SLUICE_AGAIN;
+    }
+    if ((status == SLUICE_BUSY || status == SLUICE_AGAIN) && run->next > run->first)
+        status = SLUICE_OK; /* up to there; the one that can't be read yet is met again with the next chunk */
     return status;
 }
 

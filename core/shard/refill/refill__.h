@@ -44,10 +44,10 @@ struct refill__replica {
 };
 
 /* chunk.c */
-/* Fills a run on the reactor, with at most `entries_max` entries up to `last`. AGAIN: see versions_awaited. BUSY: the
- * next entry is being repaired. After both, the run is good so far. */
-enum sluice_status chunk__gather(struct replica *self, uint64_t last, uint32_t entries_max,
-                                 struct export_run *run) SLUICE_MUST_CHECK;
+/* Fills a run on the reactor, with entries up to `last`. AGAIN: its first entry waits for `*fetch`. BUSY: that entry is
+ * being repaired. */
+enum sluice_status chunk__gather_step(struct replica *self, uint64_t last, bool only_one, struct export_run *run,
+                                      struct versions_fetch **fetch) SLUICE_MUST_CHECK;
 /* The run as a PEER_SNAPSHOT_ENTRIES, of whose head the caller gives epoch, id and end. NULL: no memory. */
 struct buf *chunk__encode(const struct export_run *run, struct peer_snapshot head);
 

@@ -23,9 +23,9 @@ static void find_own(void *arg, struct slice name, struct slice value)
         memcpy(&self->members_map, value.data, sizeof(self->members_map));
 }
 
-struct versions_fact replica__members_fact(const struct replica *self)
+struct versions_fact replica__fact_of_members(const struct paxos_members *members)
 {
-    return (struct versions_fact){.name = {MEMBERS_FACT, 1}, .value = {&self->members, sizeof(self->members)}};
+    return (struct versions_fact){.name = {MEMBERS_FACT, 1}, .value = {members, sizeof(*members)}};
 }
 
 struct versions_fact replica__opened_fact(const struct host__opened *opened)
@@ -41,6 +41,11 @@ bool replica__is_members_fact(struct slice name)
 bool replica__is_own_fact(struct slice name)
 {
     return is_named(name, MEMBERS_FACT) || is_named(name, OPENED_FACT);
+}
+
+bool replica__is_placement_fact(struct slice name)
+{
+    return replica__is_own_fact(name) || is_named(name, MAP_FACT);
 }
 
 enum sluice_status replica__load_facts(struct replica *self)

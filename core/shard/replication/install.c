@@ -7,6 +7,7 @@
  * so that consensus can't have another role by the time it is told. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/shard/background.h"
 #include "core/shard/common/common__.h"
@@ -123,7 +124,7 @@ static enum sluice_status versions_of(const struct entry *entry, const uint8_t *
     return SLUICE_OK;
 }
 
-static enum sluice_status take_entry(struct replica *self, const struct entry *entry, const uint8_t *numbers,
+static enum sluice_status take_entry(struct versions *versions, const struct entry *entry, const uint8_t *numbers,
                                      uint32_t count)
 {
     bool kept[WIRE_OPERATIONS_MAX], lost = false;
@@ -134,19 +135,19 @@ static enum sluice_status take_entry(struct replica *self, const struct entry *e
         lost = lost || (peer_made_flags(number) & PEER_MADE_LOST) != 0;
     }
     if (lost)
-        return placeholder_ingest(self->versions, entry, kept, count);
+        return placeholder_ingest(versions, entry, kept, count);
     struct version *made = NULL;
     uint32_t made_count = 0;
     enum sluice_status status = versions_of(entry, numbers, count, &made, &made_count);
     if (status == SLUICE_OK)
-        status = versions_ingest_entry(self->versions, entry, made, made_count);
+        status = versions_ingest_entry(versions, entry, made, made_count);
     free(made);
     return status;
 }
 
 /* The deduplication records with which a chunk of entries begins. */
-static enum sluice_status take_records(struct replica *self, const struct peer_snapshot *snapshot, const uint8_t *data,
-                                       size_t size)
+static enum sluice_status take_records(struct versions *versions, const struct peer_snapshot *snapshot,
+                                       const uint8_t *data, size_t size)
 {
     if (snapshot->facts_size == 0)
         return SLUICE_OK;
@@ -165,17 +166,17 @@ static enum sluice_status take_records(struct replica *self, const struct peer_s
         before = records[i].revision;
     }
     if (status == SLUICE_OK)
-        status = dedup_ingest(self->versions, records, (uint32_t)count);
+        status = dedup_ingest(versions, records, (uint32_t)count);
     free(records);
     return status;
 }
 
-static enum sluice_status take_entries(struct replica *self, const struct peer_snapshot *snapshot, const uint8_t *data,
-                                       size_t size)
+enum sluice_status install__take_entries(struct versions *versions, uint32_t group, uint64_t epoch, uint64_t *position,
+                                         const struct peer_snapshot *snapshot, const uint8_t *data, size_t size)
 {
     size_t offset = snapshot->facts_size;
     uint64_t before = snapshot->first - 1;
-    enum sluice_status status = take_records(self, snapshot, data, size);
+    enum sluice_status status = take_records(versions, snapshot, data, size);
     for (uint32_t i = 0; i < snapshot->count && status == SLUICE_OK; i++) {
         struct entry entry = {0};
         const uint8_t *numbers = NULL;
@@ -184,26 +185,26 @@ static enum sluice_status take_entries(struct replica *self, const struct peer_s
         if (status != SLUICE_OK)
             return status;
         status = peer_snapshot_numbers(data, size, &offset, &numbers, &count);
-        if (status == SLUICE_OK && (entry.group != self->group || entry.epoch != self->epoch || entry.index <= before ||
-                                    entry.index > snapshot->upto))
+        if (status == SLUICE_OK &&
+            (entry.group != group || entry.epoch != epoch || entry.index <= before || entry.index > snapshot->upto))
             status = SLUICE_INVALID;
-        if (status == SLUICE_OK && entry.index > position_of(self)) {
-            status = take_entry(self, &entry, numbers, count);
+        if (status == SLUICE_OK && entry.index > MAX(*position, versions_applied(versions, NULL))) {
+            status = take_entry(versions, &entry, numbers, count);
             if (status == SLUICE_OK)
-                self->install.position = entry.index;
+                *position = entry.index;
         }
         before = entry.index;
         buf_unref(entry.body);
     }
     if (status == SLUICE_OK && offset != size)
         status = SLUICE_INVALID;
-    if (status == SLUICE_OK && snapshot->upto > self->install.position)
-        self->install.position = snapshot->upto;
+    if (status == SLUICE_OK && snapshot->upto > *position)
+        *position = snapshot->upto;
     return status;
 }
 
-static enum sluice_status take_facts(struct replica *self, const struct peer_snapshot *snapshot, const uint8_t *data,
-                                     size_t size)
+enum sluice_status install__take_facts(struct bytes *facts, const struct peer_snapshot *snapshot, const uint8_t *data,
+                                       size_t size)
 {
     size_t offset = 0;
     for (uint32_t i = 0; i < snapshot->count; i++) {
@@ -214,21 +215,20 @@ static enum sluice_status take_facts(struct replica *self, const struct peer_sna
     }
     if (offset != size)
         return SLUICE_INVALID;
-    if (snapshot->first < self->install.facts.size)
+    if (snapshot->first < facts->size)
         return SLUICE_OK; /* it came twice */
-    return bytes_append(&self->install.facts, data, size);
+    return bytes_append(facts, data, size);
 }
 
-/* All facts as the versions take them; the members among them. */
-static enum sluice_status read_facts(struct replica *self, struct versions_fact **out, uint64_t *out_count,
-                                     struct paxos_members *members)
+enum sluice_status install__read_facts(const struct bytes *bytes, struct versions_fact **out, uint64_t *out_count,
+                                       struct paxos_members *members)
 {
     struct versions_fact *facts = NULL;
     uint64_t count = 0, capacity = 0;
     size_t offset = 0;
     enum sluice_status status = SLUICE_OK;
     *members = (struct paxos_members){0};
-    while (status == SLUICE_OK && offset < self->install.facts.size) {
+    while (status == SLUICE_OK && offset < bytes->size) {
         if (count == capacity) {
             capacity = capacity == 0 ? 256 : 2 * capacity;
             struct versions_fact *grown = reallocarray(facts, capacity, sizeof(*facts));
@@ -239,8 +239,7 @@ static enum sluice_status read_facts(struct replica *self, struct versions_fact 
             facts = grown;
         }
         struct versions_fact *fact = &facts[count++];
-        status =
-            peer_snapshot_fact(self->install.facts.data, self->install.facts.size, &offset, &fact->name, &fact->value);
+        status = peer_snapshot_fact(bytes->data, bytes->size, &offset, &fact->name, &fact->value);
         if (status == SLUICE_OK && replica__is_members_fact(fact->name)) {
             status = fact->value.size == sizeof(*members) ? SLUICE_OK : SLUICE_INVALID;
             if (status == SLUICE_OK)
@@ -306,7 +305,7 @@ static enum sluice_status finish(struct replica *self, const struct peer_snapsho
     struct versions_fact *facts = NULL;
     uint64_t count = 0;
     struct paxos_snapshot snapshot = {.index = end->upto, .time = end->time, .opened = end->opened};
-    enum sluice_status status = read_facts(self, &facts, &count, &snapshot.members);
+    enum sluice_status status = install__read_facts(&self->install.facts, &facts, &count, &snapshot.members);
     if (status != SLUICE_OK)
         return status;
     status = versions_ingest_finish(self->versions, end->upto, end->time, facts, count);
@@ -326,9 +325,10 @@ static enum sluice_status take(struct replica *self, const struct peer_snapshot 
 {
     switch (snapshot->type) {
     case PEER_SNAPSHOT_ENTRIES:
-        return take_entries(self, snapshot, data, size);
+        return install__take_entries(self->versions, self->group, self->epoch, &self->install.position, snapshot, data,
+                                     size);
     case PEER_SNAPSHOT_FACTS:
-        return take_facts(self, snapshot, data, size);
+        return install__take_facts(&self->install.facts, snapshot, data, size);
     case PEER_SNAPSHOT_FINISH:
         return snapshot->upto <= versions_applied(self->versions, NULL) ? SLUICE_OK : finish(self, snapshot);
     default:

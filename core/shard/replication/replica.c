@@ -188,6 +188,8 @@ enum sluice_status replica__apply(struct replica *self, const struct entry *entr
 /* Up to where entries that hold nothing may go; no further than before: it is not worth it yet. */
 static uint64_t compact_upto(const struct replica *self)
 {
+    if (self->image_holds > 0)
+        return self->compacted;
     uint64_t tail = self->host->options.compact_tail, retained = retain__compact_upto(self);
     uint64_t upto = self->paxos.stable > self->compacted + tail + tail / 4 ? self->paxos.stable - tail : 0;
     if (retained > upto)

@@ -3,6 +3,7 @@
 #define SHARD_REPLICATION_INTERNAL_H
 
 #include "core/shard/host__.h"
+#include "core/versions/replication/export.h"
 
 /* A frame that was placed by a direct path, and that its group has not taken in yet. */
 struct host__frame {
@@ -88,7 +89,35 @@ void snapshot__acknowledged(struct replica *self, uint16_t from, const struct pe
 void snapshot__drop_all(struct replica *self);
 uint64_t snapshot__receivers(const struct replica *self);
 
+/* state.c: the replicated state at the end of a snapshot. */
+struct snapshot__state {
+    uint64_t end;           /* what was applied when it was captured */
+    uint64_t time, opened;  /* of that entry */
+    uint32_t dedup_second;  /* the deduplication table's time */
+    struct bytes facts;     /* as they are sent */
+    struct export_job *job; /* reads the stored ones, which `facts` lacks until snapshot__state_complete */
+};
+/* Appends a fact to a struct export_facts. */
+void snapshot__gather_fact(void *arg, struct slice name, struct slice value);
+enum sluice_status snapshot__state_capture(struct replica *self, struct snapshot__state *out) SLUICE_MUST_CHECK;
+/* Once the job has its result. */
+enum sluice_status snapshot__state_complete(struct snapshot__state *self) SLUICE_MUST_CHECK;
+/* Appends a PEER_SNAPSHOT_FACTS with about `bytes_max` from `*offset` on, and moves that behind them. */
+enum sluice_status snapshot__state_page(const struct snapshot__state *self, struct peer_snapshot head, size_t bytes_max,
+                                        size_t *offset, struct bytes *out) SLUICE_MUST_CHECK;
+void snapshot__state_drop(struct snapshot__state *self);
+
 /* install.c */
+/* Takes in the entries of a PEER_SNAPSHOT_ENTRIES that lie beyond `*position`, and moves that. */
+enum sluice_status install__take_entries(struct versions *versions, uint32_t group, uint64_t epoch, uint64_t *position,
+                                         const struct peer_snapshot *snapshot, const uint8_t *data,
+                                         size_t size) SLUICE_MUST_CHECK;
+/* Appends those of a PEER_SNAPSHOT_FACTS, unless they are there. */
+enum sluice_status install__take_facts(struct bytes *facts, const struct peer_snapshot *snapshot, const uint8_t *data,
+                                       size_t size) SLUICE_MUST_CHECK;
+/* All facts as the versions take them, on the heap and borrowed from `bytes`; the members among them. */
+enum sluice_status install__read_facts(const struct bytes *bytes, struct versions_fact **out, uint64_t *out_count,
+                                       struct paxos_members *members) SLUICE_MUST_CHECK;
 void install__message(struct replica *self, uint16_t from, const void *data, size_t size);
 /* Sends the answers that were put off, or goes on with what they wait for. */
 void install__pump(struct replica *self);
@@ -129,11 +158,13 @@ enum sluice_status group__note_lost(struct replica *self) SLUICE_MUST_CHECK;
 enum sluice_status replica__members_apply(struct versions *versions, struct paxos_members *members, uint64_t *map_epoch,
                                           const struct entry *entry) SLUICE_MUST_CHECK;
 /* The facts that keep them, and what a snapshot that ends here says of the ballot. Values are borrowed. */
-struct versions_fact replica__members_fact(const struct replica *self);
+struct versions_fact replica__fact_of_members(const struct paxos_members *members);
 struct versions_fact replica__opened_fact(const struct host__opened *opened);
 bool replica__is_members_fact(struct slice name);
 /* One of these two: the rest are the state machine's. */
 bool replica__is_own_fact(struct slice name);
+/* Or the map that the members follow. */
+bool replica__is_placement_fact(struct slice name);
 /* What was kept of these with the versions. */
 enum sluice_status replica__load_facts(struct replica *self);
 

@@ -49,12 +49,9 @@ struct host__sending {
     uint64_t end;      /* what was there when it began, and in the second lap what has come since */
     bool answered;     /* a node that is down is asked over and over, and must hold nothing back */
     bool second_lap, finish_sent;
-    struct bytes facts;           /* second lap: as of `end`, as they are sent */
-    struct export_job *facts_job; /* reads the stored ones, which `facts` lacks until then */
+    struct snapshot__state state; /* second lap: as of `end` */
     size_t facts_sent;
     uint64_t retained;               /* second lap: versions_retained as of `end` */
-    uint32_t dedup_second;           /* second lap: the deduplication table's time as of `end` */
-    uint64_t time, opened;           /* second lap: of the entry `end` */
     uint64_t acked;                  /* the receiver's position, and the bytes of facts that it holds */
     uint64_t upto[CHUNKS_IN_FLIGHT]; /* where the latest chunks end, the oldest at `chunks` modulo their number */
     uint64_t chunks, entries;
@@ -97,8 +94,7 @@ static void sending_free(struct replica *self, struct host__sending *sending)
     *at = sending->next;
     DL_DELETE2(self->host->refill.turns, sending, turn_prev, turn_next);
     drop_job(sending);
-    export_release(sending->facts_job);
-    bytes_free(&sending->facts);
+    snapshot__state_drop(&sending->state);
     versions_fetch_release(sending->fetch);
     free(sending);
     keep_tombstones(self);
@@ -240,15 +236,8 @@ static enum sluice_status send_run(struct replica *self, struct host__sending *s
 static enum sluice_status gather_and_send(struct replica *self, struct host__sending *sending, uint64_t now)
 {
     struct export_run run = {.first = sending->revision, .next = sending->revision};
-    versions_read_as(self->versions, &versions_patient);
     enum sluice_status status =
-        chunk__gather(self, sending->end, sending->stuck == run.first ? 1 : EXPORT_ENTRIES_MAX, &run);
-    if (!versions_step_end(self->versions, &sending->fetch) && status != SLUICE_AGAIN) {
-        run.next = run.first;
-        status = SLUICE_AGAIN;
-    }
-    if ((status == SLUICE_BUSY || status == SLUICE_AGAIN) && run.next > run.first)
-        status = SLUICE_OK; /* up to there; the one that can't be read yet is met again with the next chunk */
+        chunk__gather_step(self, sending->end, sending->stuck == run.first, &run, &sending->fetch);
     if (status == SLUICE_OK)
         status = send_run(self, sending, &run, now);
     export_run_deinit(&run);
@@ -271,102 +260,30 @@ static enum sluice_status send_entries(struct replica *self, struct host__sendin
     return status;
 }
 
-static void gather_fact(void *arg, struct slice name, struct slice value)
-{
-    static const uint8_t padding[8];
-    struct export_facts *gathering = arg;
-    const struct peer_fact fact = {.name_size = (uint32_t)name.size, .value_size = (uint32_t)value.size};
-    size_t size = sizeof(fact) + name.size + value.size;
-    if (gathering->status == SLUICE_OK)
-        gathering->status = bytes_append(&gathering->bytes, &fact, sizeof(fact));
-    if (gathering->status == SLUICE_OK)
-        gathering->status = bytes_append(&gathering->bytes, name.data, name.size);
-    if (gathering->status == SLUICE_OK)
-        gathering->status = bytes_append(&gathering->bytes, value.data, value.size);
-    if (gathering->status == SLUICE_OK)
-        gathering->status = bytes_append(&gathering->bytes, padding, wire_pad(size) - size);
-}
-
-static void gather_other_fact(void *arg, struct slice name, struct slice value)
-{
-    if (!replica__is_own_fact(name))
-        gather_fact(arg, name, value);
-}
-
-/* The second lap ends at what is applied now, and the facts are those of now: consensus feeds the rest. The members are
- * said even where no entry has changed them yet, since the receiver may know none. */
+/* The second lap ends at what is applied now, and the facts are those of now: consensus feeds the rest. */
 static enum sluice_status begin_second_lap(struct replica *self, struct host__sending *sending)
 {
-    struct export_facts gathering = {sending->facts, SLUICE_OK};
-    struct entry newest;
     sending->second_lap = true;
     sending->retained = versions_retained(self->versions);
-    sending->dedup_second = dedup_second(self->versions);
-    sending->end = versions_applied(self->versions, &sending->time);
-    enum sluice_status status = versions_header(self->versions, sending->end, &newest);
-    if (status == SLUICE_OK) {
-        sending->opened = newest.opened;
-    } else if (status == SLUICE_GONE || status == SLUICE_CORRUPT) {
-        sending->opened = self->paxos.stable_opened; /* GONE: this replica got a snapshot up to there itself */
-        status = SLUICE_OK;
-    }
-    sending->facts_job = export_start_facts(&self->host->refill.exporter, self->versions, gather_other_fact);
-    if (status == SLUICE_OK && sending->facts_job == NULL)
-        status = versions_facts(self->versions, gather_other_fact, &gathering);
-    if (self->machine != NULL)
-        machine_each_answer(self->machine, gather_fact, &gathering);
-    const struct host__opened at_end = {sending->end, sending->opened};
-    const struct versions_fact members = replica__members_fact(self), opened = replica__opened_fact(&at_end);
-    gather_fact(&gathering, members.name, members.value);
-    gather_fact(&gathering, opened.name, opened.value);
-    sending->facts = gathering.bytes;
-    return status != SLUICE_OK ? status : gathering.status;
+    const enum sluice_status status = snapshot__state_capture(self, &sending->state);
+    sending->end = sending->state.end;
+    return status;
 }
 
 static bool awaits_facts(const struct host__sending *sending)
 {
-    return sending->facts_job != NULL && sending->revision > sending->end && export_result(sending->facts_job) == NULL;
-}
-
-static enum sluice_status take_stored_facts(struct host__sending *sending)
-{
-    struct export_facts *stored = &export_result(sending->facts_job)->facts;
-    const struct bytes rest = sending->facts;
-    enum sluice_status status = stored->status;
-    if (status == SLUICE_OK)
-        status = bytes_append(&stored->bytes, rest.data, rest.size);
-    sending->facts = stored->bytes;
-    stored->bytes = rest;
-    export_release(sending->facts_job);
-    sending->facts_job = NULL;
-    return status;
+    return sending->state.job != NULL && sending->revision > sending->end && export_result(sending->state.job) == NULL;
 }
 
 static enum sluice_status send_facts(struct replica *self, struct host__sending *sending, uint64_t now)
 {
     struct bytes message = {0};
-    struct peer_snapshot head = {.type = PEER_SNAPSHOT_FACTS,
-                                 .epoch = self->epoch,
-                                 .id = sending->id,
-                                 .first = sending->facts_sent,
-                                 .upto = sending->end,
-                                 .end = sending->end};
-    size_t offset = sending->facts_sent;
-    while (offset < sending->facts.size && offset - sending->facts_sent < self->host->options.snapshot_chunk) {
-        struct slice name, value;
-        enum sluice_status status =
-            peer_snapshot_fact(sending->facts.data, sending->facts.size, &offset, &name, &value);
-        if (status != SLUICE_OK)
-            return status;
-        head.count++;
-    }
-    enum sluice_status status = bytes_append(&message, &head, sizeof(head));
-    if (status == SLUICE_OK)
-        status = bytes_append(&message, sending->facts.data + sending->facts_sent, offset - sending->facts_sent);
+    const struct peer_snapshot head = {.epoch = self->epoch, .id = sending->id};
+    const enum sluice_status status =
+        snapshot__state_page(&sending->state, head, self->host->options.snapshot_chunk, &sending->facts_sent, &message);
     if (status == SLUICE_OK) {
-        sending->facts_sent = offset;
         send(self, sending, (struct slice){message.data, message.size}, NULL, now);
-        sending->upto[sending->chunks++ % CHUNKS_IN_FLIGHT] = sending->end + offset;
+        sending->upto[sending->chunks++ % CHUNKS_IN_FLIGHT] = sending->end + sending->facts_sent;
     }
     bytes_free(&message);
     return status;
@@ -412,9 +329,7 @@ static void put_off_end(struct replica *self, struct host__sending *sending)
 {
     sending->id = random_next(&self->host->random) | 1;
     sending->second_lap = false;
-    sending->facts.size = 0;
-    export_release(sending->facts_job);
-    sending->facts_job = NULL;
+    snapshot__state_drop(&sending->state);
 }
 
 /* What is written during the second lap goes by the log, which is slower. So the first goes on while it gains. */
@@ -433,7 +348,7 @@ static enum sluice_status send_next(struct replica *self, struct host__sending *
     /* Retention may have dropped since what the facts say is there. */
     if (sending->second_lap && sending->revision <= sending->end &&
         (sending->retained != versions_retained(self->versions) ||
-         !dedup_unchanged(self->versions, sending->revision, sending->dedup_second)))
+         !dedup_unchanged(self->versions, sending->revision, sending->state.dedup_second)))
         put_off_end(self, sending);
     if (sending->revision > sending->end && !sending->second_lap) {
         if (needs_survivors(self, sending))
@@ -445,19 +360,19 @@ static enum sluice_status send_next(struct replica *self, struct host__sending *
     }
     if (sending->revision <= sending->end)
         return send_entries(self, sending, now);
-    if (sending->facts_job != NULL)
-        return awaits_facts(sending) ? SLUICE_OK : take_stored_facts(sending);
-    if (sending->facts.size > PEER_FACTS_BYTES_MAX)
+    if (sending->state.job != NULL)
+        return awaits_facts(sending) ? SLUICE_OK : snapshot__state_complete(&sending->state);
+    if (sending->state.facts.size > PEER_FACTS_BYTES_MAX)
         return SLUICE_TOO_LARGE;
-    if (sending->facts_sent < sending->facts.size)
+    if (sending->facts_sent < sending->state.facts.size)
         return send_facts(self, sending, now);
     send_bare(self, sending,
               (struct peer_snapshot){.type = PEER_SNAPSHOT_FINISH,
                                      .first = sending->listing.token,
                                      .upto = sending->end,
-                                     .time = sending->time,
-                                     .opened = sending->opened,
-                                     .facts_size = sending->facts.size},
+                                     .time = sending->state.time,
+                                     .opened = sending->state.opened,
+                                     .facts_size = sending->state.facts.size},
               now);
     sending->finish_sent = true;
     return SLUICE_OK;
@@ -658,7 +573,7 @@ void snapshot__acknowledged(struct replica *self, uint16_t from, const struct pe
     sending->finish_sent = false;
     sending->revision = ack->position + 1;
     drop_job(sending);
-    sending->facts_sent = sending->second_lap && ack->facts <= sending->facts.size ? ack->facts : 0;
+    sending->facts_sent = sending->second_lap && ack->facts <= sending->state.facts.size ? ack->facts : 0;
     sending->acked = ack->position + ack->facts;
     memset(sending->upto, 0, sizeof(sending->upto));
 }

@@ -95,7 +95,7 @@ static void propose(struct replica *replica, uint64_t id, uint64_t map_stamp)
 static bool forget_orphans(struct replica *replica, const struct map *map)
 {
     struct search search = {0};
-    const uint64_t stamp = run_map_stamp(map->recovery.generation, map->epoch);
+    const uint64_t stamp = run_map_stamp(map_stamp_generation(map), map->epoch);
     machine_each_forgettable(replica->machine, stamp, replica->host->clock.last, gather, &search);
     struct candidate *candidates = (void *)search.candidates.data;
     size_t count = search.candidates.size / sizeof(*candidates), proposed = 0;

@@ -754,6 +754,10 @@ bool retain__holds_follow(struct replica *self, uint64_t map_epoch)
 
 static void sweep(struct replica *self, uint64_t now)
 {
+    if (self->image_holds > 0) {
+        self->retain->sweep_ns = UINT64_MAX; /* until the next look */
+        return;
+    }
     bool more = false;
     enum sluice_status status = versions_sweep(self->versions, &more);
     self->retain->swept = status;
