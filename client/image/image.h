@@ -8,7 +8,7 @@
 
 /* --- Making an image --- */
 
-/* Whether the cluster's level allows images. False without a map. */
+/* Whether the cluster's level allows images. True until the client has a map. */
 bool image_is_supported(const struct sluice_client *client);
 /* Whether this `next` or mark, which may be NULL, is an image's. */
 bool image_owns_token(const char *token);
