@@ -1082,8 +1082,9 @@ paths:
       summary: Streams a backup of the whole store as checksummed blocks. Used by `sluice backup`.
       description: >-
         `Sluice-Timeout` limits how long the backup may make no progress, not its total duration. The default is 60 s.
-        The backup continues past corrupt values and missing history, and reports them in NOTE blocks.
-        After a restore or a pool removal, an earlier `since` or `cursor` gets 410; make a full backup.
+        An admin gets an image of the whole store. Any other caller, and a request that names a time or leaves something out,
+        gets a copy of versions. Both continue past corrupt values: an image counts them in its END block, and a copy names them in NOTE blocks.
+        An incremental backup has the kind of its `since`. If that backup cannot be continued, the response is 410; make a full backup.
       parameters:
         - {name: at, in: query, description: Back up the store as of this time; the default is now., schema: {type: string}}
         - {name: history, in: query, description: "With `false`, a full backup has only the latest versions, and those that holds and lambdas need.", schema: {type: boolean, default: true}}
@@ -1094,7 +1095,8 @@ paths:
         - {name: whole_site, in: query, deprecated: true, description: "Makes `false` the default of `lambdas`.", schema: {type: boolean, default: false}}
         - {name: site, in: query, deprecated: true, description: "Makes `false` the default of `lambdas`, `tokens` and `mirrors`.", schema: {type: boolean, default: false}}
         - {name: notes, in: query, deprecated: true, description: Has no effect., schema: {type: boolean}}
-        - {name: format, in: query, deprecated: true, description: Has no effect., schema: {type: integer, minimum: 9, maximum: 65535}}
+        - {name: image, in: query, description: "With `false`, the backup is a copy of versions, even with everything in it.", schema: {type: boolean, default: true}}
+        - {name: format, in: query, deprecated: true, description: "Has the effect of `image=false`.", schema: {type: integer, minimum: 9, maximum: 65535}}
         - {name: pipelines, in: query, deprecated: true, description: Has no effect., schema: {type: boolean}}
         - {name: cursor, in: query, description: "A mark from an interrupted stream, after which to resume.", schema: {type: string}}
         - $ref: "#/components/parameters/Timeout"
@@ -1117,17 +1119,24 @@ paths:
     post:
       tags: [operation]
       operationId: restore
-      summary: Restores one block of a backup, with its version numbers and times. Used by `sluice restore`.
+      summary: Takes one step of a restore. Used by `sluice restore`.
       description: >-
-        Send `step=begin` without a body, then each RECORDS and CHUNK block and each `vanished` NOTE in order, then `step=end`. Versions that
+        For a chain of images, send `image=begin` with the BEGIN block of the last one, then all blocks in order with `image=blocks`,
+        any number of whole ones at a time, and then `image=end` until `restored` is true. Each request can be retried, and
+        `image=begin` starts over. The store serves no data in between. It is unchanged if `image=begin` gets 409, as for a store with data, or 422
+        for one with a pool, lambda, token or setting that the image lacks.
+        For a copy of versions, send `step=begin` without a body, then each RECORDS and CHUNK block and each `vanished` NOTE in order, then `step=end`. Versions that
         already exist are skipped, so every request can be retried. The store must be empty, or hold only an earlier part of the same
         chain of backups; otherwise the answer is 409 and nothing is written. Both steps start a new history, which
         invalidates ETags and cursors. Without steps, the first block of each backup does so.
       parameters:
+        - {name: image, in: query, description: A step of the restore of images., schema: {type: string, enum: [begin, blocks, end]}}
+        - {name: omit, in: query, description: "With `image=begin`: what to leave out, of `lambdas`, `holds`, `mirrors` and `selectors`, separated by commas.", schema: {type: string}}
+        - {name: paused, in: query, description: "With `image=end`: the store serves reads and admins, but runs no lambda and lets nothing age, until `image=end` is sent without this.", schema: {type: boolean, default: false}}
         - {name: cut, in: query, description: "With a block: `cut_ns` of its backup's BEGIN block.", schema: {type: string}}
         - {name: all_keys, in: query, description: "With a block: its backup's BEGIN block has `content.lost_keys`, and that does not name the block's pool. Listings by event time then work before `cut`.", schema: {type: boolean, default: false}}
         - {name: step, in: query, description: Begins or ends a run of one or more backups., schema: {type: string, enum: [begin, end]}}
-        - {name: backup, in: query, description: "The `id` of the run's first backup. Required with `step`, and on the blocks in between.", schema: {type: string}}
+        - {name: backup, in: query, description: "The `id` of the run's first backup. Required with `image=begin`, with `step`, and on the blocks between two steps.", schema: {type: string}}
         - {name: since, in: query, description: "With `step=begin`: the `since` of that backup, if it is incremental.", schema: {type: string}}
         - {name: last, in: query, description: "With `step=end`: the `id` of the last backup restored in full, which a later run may continue.", schema: {type: string}}
         - {name: until, in: query, description: "Required with `step`: the time up to which the run restores.", schema: {type: string}}
@@ -1147,8 +1156,9 @@ paths:
             Sluice-Time: {description: "A read with this time as `Sluice-After` sees the restored versions, on any gateway and replica.", schema: {$ref: "#/components/schemas/TimeText"}}
           content:
             application/json:
-              schema: {type: object, required: [restored], properties: {restored: {type: boolean}}}
+              schema: {type: object, required: [restored], properties: {restored: {type: boolean}, shards_left: {description: "With `image=end`: the shards whose replicas are still being filled.", type: integer}}}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/Conflict"}
@@ -2897,6 +2907,7 @@ paths:
                   map_leader: {type: integer}
                   balancing: {description: "Replicas move by bytes, and leaders by load.", type: boolean}
                   generation: {description: 0 at first; each forced recovery raises it., type: integer}
+                  restore: {description: "Only during the restore of an image: its state, and what to do.", type: string}
                   map_group: {description: The shard that stores the cluster map., $ref: "#/components/schemas/ShardState"}
                   nodes:
                     type: array

@@ -8,7 +8,7 @@
 #include "core/base/panic.h"
 #include "gateway/grpc/grpc__.h"
 #include "gateway/grpc/protowire.h"
-#include "gateway/service/backup/archive.h"
+#include "gateway/service/backup/backups.h"
 #include "gateway/service/backup/restore_gate.h"
 #include "protocol/backup/restored_losses.h"
 #include "protocol/text/json_scan.h"
@@ -26,22 +26,19 @@ static void release(void *state)
 /* --- Backup ------------------------------------------------------------------------------------------------------- */
 
 struct backup {
-    struct archive_writer *writer;
+    struct backup_writer writer;
     bool asking;
 };
 
 /* The writer is the loop's: what is left of the call may be freed elsewhere. */
-static struct archive_writer *take_writer(struct rpc *rpc)
+static void drop_writer(struct rpc *rpc)
 {
-    struct backup *self = rpc->state;
-    struct archive_writer *writer = self->writer;
-    self->writer = NULL;
-    return writer;
+    backup_writer_deinit(&((struct backup *)rpc->state)->writer);
 }
 
 static void backup_end(struct rpc *rpc, const struct sluice_answer *failure)
 {
-    archive_writer_destroy(take_writer(rpc));
+    drop_writer(rpc);
     if (failure != NULL)
         rpc_fail_answer(rpc, failure);
     else
@@ -52,7 +49,7 @@ static void backup_ask(struct rpc *rpc)
 {
     struct backup *self = rpc->state;
     self->asking = true;
-    archive_writer_next(self->writer);
+    backup_writer_next(&self->writer);
 }
 
 /* False: no memory. `room` as rpc_send says it. */
@@ -93,7 +90,7 @@ static void backup_ready(struct rpc *rpc)
 
 static void backup_gone(struct rpc *rpc)
 {
-    archive_writer_destroy(take_writer(rpc));
+    drop_writer(rpc);
     rpc_fail(rpc, SLUICE_UNAVAILABLE, "the call was cancelled");
 }
 
@@ -120,16 +117,15 @@ static void backup_start(struct rpc *rpc)
         return;
     }
     if (!rpc_time(rpc, "at_ns", false, NULL, 0, &at_ns) ||
-        !rpc_passed(
-            rpc, rpc__arguments(rpc) && leave_out(rpc, "history", request->no_history) &&
-                     leave_out(rpc, "lambdas", request->no_lambdas) && leave_out(rpc, "tokens", request->no_tokens) &&
-                     leave_out(rpc, "mirrors", request->no_mirrors) && service_read_backup(&rpc->call, &wanted)))
+        !rpc_passed(rpc, rpc__arguments(rpc) && leave_out(rpc, "history", request->no_history) &&
+                             leave_out(rpc, "lambdas", request->no_lambdas) &&
+                             leave_out(rpc, "tokens", request->no_tokens) &&
+                             leave_out(rpc, "mirrors", request->no_mirrors) &&
+                             leave_out(rpc, "image", request->no_image) && service_read_backup(&rpc->call, &wanted)))
         return;
     struct backup *self = calloc(1, sizeof(*self));
     rpc->state = self;
-    if (self != NULL)
-        self->writer = archive_writer_create(rpc_call(rpc), &wanted, backup_part, rpc);
-    if (self == NULL || self->writer == NULL)
+    if (self == NULL || !backup_writer_init(&self->writer, rpc_call(rpc), &wanted, backup_part, rpc))
         rpc_fail(rpc, SLUICE_MEMORY, NULL);
     else
         backup_ask(rpc);
@@ -148,6 +144,8 @@ struct restore {
     struct restore_gate gate;    /* each backup of the stream is one run */
     json_t *begin, *gaps;        /* of the current backup, for vanished_presume */
     json_t *presumed;            /* at its end, the notes that are still to be sent */
+    const uint8_t *first_block;  /* of a chain of images, which is taken once the restore has begun */
+    bool has_image;              /* that restore has begun */
     bool waiting;                /* for the store */
     bool gone;
 };
@@ -267,6 +265,46 @@ static void end_backup(void *arg, const struct sluice_answer *answer)
     }
 }
 
+static void take_first_block(void *arg, const struct sluice_answer *answer)
+{
+    struct rpc *rpc = arg;
+    struct restore *self = rpc->state;
+    if (self->gone || answer->status != SLUICE_OK)
+        restored(rpc, answer);
+    else
+        image_restore_blocks(rpc->shared->service->client, &rpc_call(rpc)->store, self->first_block,
+                             sizeof(self->block) + self->block.body_size, restored, rpc);
+}
+
+/* Takes the checked block at `at`. */
+static void take_image_block(struct rpc *rpc, const uint8_t *at)
+{
+    struct restore *self = rpc->state;
+    struct sluice_client *client = rpc->shared->service->client;
+    const size_t size = sizeof(self->block) + self->block.body_size;
+    self->has_block = false;
+    self->taken += size;
+    self->waiting = true;
+    if (self->has_image) {
+        image_restore_blocks(client, &rpc_call(rpc)->store, at, size, restored, rpc);
+        return;
+    }
+    const struct slice body = {at + sizeof(self->block), self->block.body_size};
+    if (member_of((struct json_text){body.data, body.size}, "since").size > 0) {
+        restored(rpc, &(struct sluice_answer){
+                          .status = SLUICE_CONFLICT,
+                          .detail = "this image continues another one; send the whole chain in one call"});
+        return;
+    }
+    char first[BACKUP_ID_TEXT_BYTES];
+    backup_id_text(self->block.id, first);
+    self->has_image = true;
+    self->first_block = at;
+    const struct image_restore request = {
+        .call = rpc_call(rpc)->store, .first = first, .begin = body.data, .begin_size = body.size};
+    backup_begin_image(client, &request, take_first_block, rpc);
+}
+
 /* The block whose header was read, if all of it is there: 1 it was taken, 0 more has to come, -1 the rpc is not ours
  * any more. */
 static int take_block(struct rpc *rpc)
@@ -287,6 +325,10 @@ static int take_block(struct rpc *rpc)
     const uint8_t *body = at + sizeof(self->block);
     if (status == SLUICE_OK)
         status = backup_body_read(&self->reader, &self->block, body, &why);
+    if (status == SLUICE_OK && (self->reader.image || self->has_image)) {
+        take_image_block(rpc, at);
+        return -1;
+    }
     if (status == SLUICE_OK && self->block.kind == BACKUP_BEGIN && !read_begin(self, body, self->block.body_size)) {
         status = SLUICE_INVALID;
         why = "the backup's first block has no timestamp";
@@ -347,15 +389,11 @@ static void restore_on(struct rpc *rpc)
     rpc_next(rpc, self->parts.size);
 }
 
-static void restore_end(struct rpc *rpc)
+static void restore_succeed(struct rpc *rpc)
 {
     const struct restore *self = rpc->state;
     struct rpc_message message = {0};
     Sluice__V1__RestoreResponse response = SLUICE__V1__RESTORE_RESPONSE__INIT;
-    if (self == NULL || self->reader.open || self->parts.size > 0) {
-        rpc_fail(rpc, SLUICE_INVALID, "the backup is truncated; the part that arrived was restored");
-        return;
-    }
     response.versions = self->versions;
     if (protowire_append(&message.head, &response.base) == SLUICE_OK) {
         rpc_succeed(rpc, &message);
@@ -363,6 +401,35 @@ static void restore_end(struct rpc *rpc)
     }
     rpc_message_free(&message);
     rpc_fail(rpc, SLUICE_MEMORY, NULL);
+}
+
+/* Asks until the store is open. A response without a document starts that. */
+static void end_image(void *arg, const struct sluice_answer *answer)
+{
+    struct rpc *rpc = arg;
+    struct restore *self = rpc->state;
+    json_auto_t *progress = answer->json != NULL ? json_loads(answer->json, 0, NULL) : NULL;
+    self->waiting = !json_is_true(json_object_get(progress, "restored"));
+    if (self->gone || answer->status != SLUICE_OK)
+        restored(rpc, answer);
+    else if (self->waiting)
+        image_restore_end(rpc->shared->service->client, &rpc_call(rpc)->store, false, end_image, rpc);
+    else
+        restore_succeed(rpc);
+}
+
+static void restore_end(struct rpc *rpc)
+{
+    const struct restore *self = rpc->state;
+    if (self == NULL || self->reader.open || self->parts.size > 0)
+        rpc_fail(rpc, SLUICE_INVALID,
+                 self != NULL && self->has_image
+                     ? "the backup is truncated; the store stays closed until a restore has finished"
+                     : "the backup is truncated; the part that arrived was restored");
+    else if (self->has_image)
+        end_image(rpc, &(struct sluice_answer){.status = SLUICE_OK});
+    else
+        restore_succeed(rpc);
 }
 
 static void restore_start(struct rpc *rpc)

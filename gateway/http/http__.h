@@ -313,6 +313,7 @@ void range__run(struct request *request);
 void backup__run(struct request *request);
 bool restore__check(struct request *request);
 void restore__run(struct request *request);
+void restore_image__run(struct request *request, const char *step);
 bool mirror__check(struct request *request);
 void mirror__run(struct request *request);
 void snapshot__run(struct request *request);

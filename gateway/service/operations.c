@@ -192,7 +192,7 @@ const struct operation operation_table[] = {
                          {QUERY("format", NUMBER), RANGE(9, UINT16_MAX), .field = ""},
                          {QUERY("notes", FLAG), .field = ""}, {QUERY("site", FLAG), .field = ""},
                          {QUERY("mirrors", FLAG)}, {QUERY("pipelines", FLAG), .field = ""},
-                         {QUERY("whole_site", FLAG)}, {QUERY("tokens", FLAG)})},
+                         {QUERY("whole_site", FLAG)}, {QUERY("tokens", FLAG)}, {QUERY("image", FLAG), .field = ""})},
     {"restore", "POST", "/v1/restore", "/sluice.v1.Store/Restore",
      .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING,
      .parameters = TAKES({QUERY("cut", TEXT), .field = ""}, {QUERY("all_keys", FLAG), .field = ""},
@@ -200,7 +200,9 @@ const struct operation operation_table[] = {
                          {QUERY("backup", TEXT), .field = ""}, {QUERY("since", TEXT), .field = ""},
                          {QUERY("last", TEXT), .field = ""}, {QUERY("until", TIME), .field = ""},
                          {QUERY("final", FLAG), .field = ""}, {QUERY("token_id", TEXT), .field = ""},
-                         {QUERY("waiting", FLAG), .field = ""}, VALUE)},
+                         {QUERY("waiting", FLAG), .field = ""},
+                         {QUERY("image", CHOICE), .choices = {"begin", "blocks", "end"}, .field = ""},
+                         {QUERY("omit", TEXT), .field = ""}, {QUERY("paused", FLAG), .field = ""}, VALUE)},
 
     /* Pools and holds */
     {"getPool", "GET", "/v1/pools/{prefix}", "/sluice.v1.Pools/Get",

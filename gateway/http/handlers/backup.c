@@ -5,20 +5,20 @@
 
 #include "gateway/http/common/stream.h"
 #include "gateway/service/auth/tokens.h"
-#include "gateway/service/backup/archive.h"
+#include "gateway/service/backup/backups.h"
 #include "gateway/service/backup/restore_gate.h"
 
 struct backup_state {
     struct stream stream;
     struct request *request;
-    struct archive_writer *writer;
+    struct backup_writer writer;
     bool opened, asking, last;
 };
 
 static void ask_part(struct backup_state *self)
 {
     self->asking = true;
-    archive_writer_next(self->writer);
+    backup_writer_next(&self->writer);
 }
 
 static void on_drained(struct stream *stream)
@@ -68,7 +68,7 @@ static void release_backup(struct request *request)
     struct backup_state *self = request->state;
     if (self->opened)
         stream__close(&self->stream);
-    archive_writer_destroy(self->writer);
+    backup_writer_deinit(&self->writer);
     free(self);
 }
 
@@ -78,9 +78,7 @@ void backup__run(struct request *request)
     if (!request__passed(request, service_read_backup(&request->call, &wanted)))
         return;
     struct backup_state *self = calloc(1, sizeof(*self));
-    if (self != NULL)
-        self->writer = archive_writer_create(&request->call, &wanted, on_part, self);
-    if (self == NULL || self->writer == NULL) {
+    if (self == NULL || !backup_writer_init(&self->writer, &request->call, &wanted, on_part, self)) {
         free(self);
         reply__problem(request, SLUICE_MEMORY, "there is no memory for a stream now; try again");
         return;
@@ -196,6 +194,7 @@ static const uint8_t *read_block(struct request *request, struct backup_block *b
         /* Its place in the backup is the business of who reads the file. */
         memcpy(block, data, sizeof(*block));
         reader.next = block->number;
+        reader.image = block->version == BACKUP_VERSION_IMAGE;
         memcpy(reader.id, block->id, sizeof(reader.id));
         status = backup_block_read(&reader, data, block, &why);
     }
@@ -203,7 +202,8 @@ static const uint8_t *read_block(struct request *request, struct backup_block *b
         ((block->kind != BACKUP_RECORDS && block->kind != BACKUP_CHUNK && block->kind != BACKUP_NOTE) ||
          block->body_size != request->body.size - sizeof(*block))) {
         status = SLUICE_INVALID;
-        why = "send exactly one complete block of versions per request";
+        why = reader.image ? "it is of an image; restore it with sluice restore, or back up with format=9"
+                           : "send exactly one complete block of versions per request";
     }
     if (status == SLUICE_OK)
         status = backup_body_read(&reader, block, data + sizeof(*block), &why);
@@ -245,6 +245,10 @@ static void restore_block(struct request *request, struct restore_gate *gate)
 void restore__run(struct request *request)
 {
     struct restore_gate gate;
+    if (service_text(&request->call, "image") != NULL) {
+        restore_image__run(request, service_text(&request->call, "image"));
+        return;
+    }
     if (service_text(&request->call, "token_id") != NULL) {
         service_restore_token(&request->call, collect__data(&request->body), request->body.size, reply__done, request);
         return;

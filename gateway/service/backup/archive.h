@@ -9,6 +9,7 @@
 /* --- Making one: a cut, or a history, or what came since another backup --- */
 
 struct archive_wanted {
+    bool image;         /* for backups.h: make an image, which needs only `since` and `cursor` */
     uint64_t at_ns;     /* 0: now */
     bool history;       /* every version that is kept */
     const char *since;  /* the "next" of the backup before; NULL: none */

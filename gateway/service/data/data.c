@@ -6,7 +6,7 @@
 #include "client/objects/steps.h"
 #include "core/base/text.h"
 #include "gateway/service/admin/mirrors.h"
-#include "gateway/service/backup/archive.h"
+#include "gateway/service/backup/backups.h"
 #include "gateway/service/data/series.h"
 #include "gateway/service/quota_rates.h"
 #include "gateway/service/rules.h"
@@ -200,8 +200,8 @@ static bool flag_or(const struct service_call *call, const char *name, bool othe
     return json_object_get(call->arguments, name) != NULL ? service_flag(call, name) : otherwise;
 }
 
-/* A backup has all that the caller may read. A request with `site` or `whole_site` leaves the lambdas out by not naming
- * them, and one with `site` the mirrors too. */
+/* A backup has all that the caller may read, and is an image if that is everything. A request with `site` or
+ * `whole_site` leaves the lambdas out by not naming them, and one with `site` the mirrors too. */
 bool service_read_backup(struct service_call *call, struct archive_wanted *out)
 {
     const char *why = NULL, *since = service_text(call, "since");
@@ -214,7 +214,18 @@ bool service_read_backup(struct service_call *call, struct archive_wanted *out)
                                    .lambdas = flag_or(call, "lambdas", unnamed && !service_flag(call, "whole_site")),
                                    .mirrors = flag_or(call, "mirrors", unnamed),
                                    .tokens = flag_or(call, "tokens", unnamed)};
-    if (!valid(call, archive_wanted_error(out)))
+    const bool has_all = admin && out->at_ns == 0 && (out->history || since != NULL) && out->lambdas && out->mirrors &&
+                         out->tokens && flag_or(call, "image", true) && service_number(call, "format") == 0;
+    const char *token = out->cursor != NULL ? out->cursor : since;
+    out->image = token != NULL ? image_owns_token(token) : has_all && image_is_supported(call->service->client);
+    if (out->image && !admin)
+        return service_refuse(call, auth_everything(call->subject, AUTH_ADMIN, &why),
+                              "continuing an image needs the admin role: %s", why);
+    if (out->image && out->cursor == NULL && !has_all)
+        return service_refuse(call, SLUICE_GONE,
+                              "a backup that leaves something out cannot continue an image; make a full backup");
+    if (!valid(call,
+               out->image ? image_wanted_error(&(struct image_wanted){since, out->cursor}) : archive_wanted_error(out)))
         return false;
     const char *secret = out->mirrors ? "mirrors" : out->tokens ? "tokens" : out->lambdas ? "lambdas" : NULL;
     return admin || secret == NULL ||
