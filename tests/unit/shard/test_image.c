@@ -1,0 +1,112 @@
+/* A node during and after the restore of an image: writes that race with its start, and the age of restored data. */
+#include <criterion/criterion.h>
+#include <string.h>
+
+#include "core/shard/common/common__.h"
+#include "core/shard/image/image.h"
+#include "protocol/backup/image.h"
+#include "tests/unit/shard/small.h"
+
+constexpr uint64_t S = NS_PER_S;
+
+TestSuite(shard_image, .fini = small_close);
+
+static uint16_t start(uint16_t count)
+{
+    small_open(count);
+    for (uint16_t id = 1; id <= count; id++)
+        small_start(id);
+    return small_wait_leader();
+}
+
+static void follow(uint16_t id, struct map_image image)
+{
+    (void)image_follow(small.nodes[id].host, &(struct map){.epoch = 2, .image = image});
+}
+
+static void close_store(uint16_t id)
+{
+    follow(id, (struct map_image){.phase = MAP_IMAGE_CLOSED, .since = 2});
+}
+
+/* The node's response to a restore that has closed the store, and asks whether it is empty. */
+static enum sluice_status check(uint16_t id)
+{
+    struct small_link link = {0};
+    const struct {
+        struct wire_header header;
+        struct image_order order;
+    } request = {{.magic = WIRE_MAGIC,
+                  .version = WIRE_VERSION,
+                  .type = WIRE_IMAGE_LOAD,
+                  .flags = WIRE_FLAG_ADMIN,
+                  .map_epoch = 2,
+                  .body_size = sizeof(request.order)},
+                 {.step = IMAGE_CHECK}};
+    host_client_message(small.nodes[id].host, &link, &request, sizeof(request));
+    cr_assert_eq(link.replies, 1);
+    return link.header.status;
+}
+
+Test(shard_image, a_write_after_the_store_has_closed_is_refused)
+{
+    struct small_link link = {0};
+    const uint16_t leader = start(3);
+    cr_assert_eq(check(leader), SLUICE_AGAIN, "the node does not have the map yet");
+    close_store(leader);
+    small_send_write(leader, &link, "key", "1", 1, 0);
+    small_run(50 * SMALL_MS);
+    cr_assert_eq(link.header.status, SLUICE_BUSY);
+    cr_assert_eq(check(leader), SLUICE_OK);
+}
+
+Test(shard_image, a_write_that_is_under_way_as_the_store_closes_refuses_the_restore)
+{
+    struct small_link link = {0};
+    const uint16_t leader = start(3);
+    for (uint16_t id = 1; id <= 3; id++)
+        small.nodes[id].stalled = true;
+    small_send_write(leader, &link, "key", "1", 1, 0);
+    close_store(leader);
+    cr_assert_eq(check(leader), SLUICE_AGAIN, "it is queued");
+    small_run(10 * SMALL_MS);
+    cr_assert_eq(link.replies, 0);
+    cr_assert_eq(check(leader), SLUICE_AGAIN, "it is in the log");
+    for (uint16_t id = 1; id <= 3; id++)
+        small.nodes[id].stalled = false;
+    small_run(10 * SMALL_MS);
+    cr_assert(link.replies == 1 && link.header.status == SLUICE_OK);
+    cr_assert_eq(check(leader), SLUICE_CONFLICT);
+}
+
+/* The original ran for 100 s, was down for 100 s, and ran for 50 s up to its image, a day before the present. */
+static struct map_image image_of_yesterday(void)
+{
+    const uint64_t at = small.wall - 86'400 * S;
+    return (struct map_image){
+        .since = 2, .at_ns = at, .span_count = 2, .spans = {{at - 250 * S, at - 150 * S}, {at - 50 * S, at}}};
+}
+
+Test(shard_image, nothing_ages_between_the_image_and_the_end_of_its_restore)
+{
+    struct host *host = small.nodes[start(1)].host;
+    struct map_image image = image_of_yesterday();
+    image.phase = MAP_IMAGE_PAUSED;
+    follow(1, image);
+    small_run(5 * S);
+    cr_assert_eq(clock__before(host, 10 * S), image.at_ns - 10 * S);
+    cr_assert_eq(clock__before(host, 60 * S), image.at_ns - 160 * S, "the original's downtime still is no age");
+    cr_assert_eq(clock__before(host, 200 * S), image.at_ns - 300 * S);
+}
+
+Test(shard_image, ages_go_on_from_the_image_once_the_store_runs)
+{
+    struct host *host = small.nodes[start(1)].host;
+    struct map_image image = image_of_yesterday();
+    small_run(5 * S);
+    image.resumed_ns = host_time(host);
+    follow(1, image);
+    small_run(4 * S);
+    cr_assert_float_eq((double)(clock__before(host, S) - image.resumed_ns), 3e9, 1e7);
+    cr_assert_float_eq((double)(image.at_ns - clock__before(host, 10 * S)), 6e9, 1e7);
+}
