@@ -24,16 +24,29 @@ bool restore__has_nodes(struct edit *edit, const struct map *image)
     return true;
 }
 
+/* Some options are written as "0" when they are not set. */
+static bool has_members(json_t *wanted, const json_t *found)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach(wanted, name, value)
+    {
+        const json_t *other = json_object_get(found, name);
+        const bool is_unset = json_is_string(value) && strcmp(json_string_value(value), "0") == 0;
+        if (json_is_object(value) ? !has_members(value, other) : !is_unset && !json_equal(value, other))
+            return false;
+    }
+    return true;
+}
+
 /* An option that the store's pool has not set gets the image's value. */
 static bool has_options(const struct map_pool *image, const struct map_pool *own)
 {
     json_auto_t *wanted = json_object();
     json_auto_t *found = json_object();
-    if (!pool_options_write(own, POOL_SETTING, wanted) || !pool_options_write(image, POOL_SETTING, found))
+    if (!pool_options_write(own, POOL_SETTING, wanted) || !pool_options_write(image, POOL_SETTING, found) ||
+        !has_members(wanted, found))
         return false;
-    for (void *at = json_object_iter(wanted); at != NULL; at = json_object_iter_next(wanted, at))
-        if (!json_equal(json_object_iter_value(at), json_object_get(found, json_object_iter_key(at))))
-            return false;
     for (size_t i = 0; i < own->shared_count; i++)
         if (!own->shared[i].removed && map_shared_entry(image, own->shared[i].prefix) == NULL)
             return false;

@@ -175,3 +175,26 @@ Test(image_changes, a_restart_interrupts_the_restore_until_it_begins_again)
     load_full_image();
     OK(STEP("found", ""));
 }
+
+/* Makes this change to a copy of the original. */
+static void change_original(const char *json)
+{
+    char error[256];
+    struct map *store = map;
+    cr_assert_eq(map_parse(original, strlen(original), &map, error), SLUICE_OK);
+    OK(apply(json));
+    free(original);
+    original = map_format(map);
+    map_destroy(map);
+    map = store;
+}
+
+Test(image_changes, only_the_options_that_the_store_has_set_must_be_the_images)
+{
+    change_original(
+        "{\"change\":\"pool_patch\",\"prefix\":\"\",\"policy\":{\"lateness\":9,\"retention\":{\"count\":3}}}");
+    OK(close_store());
+    OK(STEP("reopen", ""));
+    OK(apply("{\"change\":\"pool_patch\",\"prefix\":\"\",\"policy\":{\"retention\":{\"count\":4}}}"));
+    cr_assert_eq(close_store(), SLUICE_UNPROCESSABLE);
+}
