@@ -245,16 +245,18 @@ static void end_image(struct edit *edit)
     restore->until_ns = at;
 }
 
-static void found(struct edit *edit)
+/* A pool's replica count or selector may have changed since the map that placed its shards. */
+static enum sluice_status found(struct edit *edit)
 {
     struct map *map = edit->next;
     if (!map_image_is_loaded(map)) {
         refuse_step(edit, "the end of the backup is missing");
-        return;
+        return SLUICE_OK;
     }
     map->image.phase = MAP_IMAGE_COPYING;
     for (size_t i = 0; i < map->shard_count; i++)
         map->shards[i].moving = map->epoch + 1;
+    return replicas__replan(edit);
 }
 
 static void resume(struct edit *edit)
@@ -285,12 +287,12 @@ static enum sluice_status load(struct edit *edit, const char *step)
 {
     if (strcmp(step, "map") == 0)
         return take_map(edit);
+    if (strcmp(step, "found") == 0)
+        return found(edit);
     if (strcmp(step, "begin") == 0)
         begin_image(edit);
     else if (strcmp(step, "end") == 0)
         end_image(edit);
-    else if (strcmp(step, "found") == 0)
-        found(edit);
     else
         refuse_step(edit, "another restore into this store is running");
     return SLUICE_OK;

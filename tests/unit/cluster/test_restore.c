@@ -198,3 +198,17 @@ Test(image_changes, only_the_options_that_the_store_has_set_must_be_the_images)
     OK(apply("{\"change\":\"pool_patch\",\"prefix\":\"\",\"policy\":{\"retention\":{\"count\":4}}}"));
     cr_assert_eq(close_store(), SLUICE_UNPROCESSABLE);
 }
+
+Test(image_changes, a_pool_gets_the_replica_count_of_the_chains_last_map)
+{
+    OK(close_store());
+    discard();
+    load_full_image();
+    char *count = strstr(strstr(original, "\"prefix\":\"cam\""), "\"replicas\":3");
+    count[strlen("\"replicas\":")] = '1';
+    load_full_image();
+    OK(STEP("found", ""));
+    const struct map_shard *shard = map_shard_find(map, map_pool_find(map, "cam", 3)->shards[0]);
+    cr_assert_eq(shard->replica_count, 1);
+    cr_assert_not_null(map_replica_find(shard, (uint16_t)__builtin_ctzll(shard->founders)));
+}
