@@ -227,7 +227,9 @@ enum sluice_status membership__register(struct edit *edit)
     enum sluice_status status = set_addresses(node, addresses);
     if (status != SLUICE_OK)
         return status;
-    forget_memory(map, (uint16_t)id, incarnation);
+    /* The repeated restore needs the image's epochs, and no node could go back to them from a later one. */
+    if (!map->image.interrupted)
+        forget_memory(map, (uint16_t)id, incarnation);
     if (node->compute || !(arrives || (relabelled && replicas__labels_matter(edit->change->map, map))))
         return SLUICE_OK;
     return replicas__replan(edit);

@@ -212,3 +212,15 @@ Test(image_changes, a_pool_gets_the_replica_count_of_the_chains_last_map)
     cr_assert_eq(shard->replica_count, 1);
     cr_assert_not_null(map_replica_find(shard, (uint16_t)__builtin_ctzll(shard->founders)));
 }
+
+Test(image_changes, a_volatile_shard_keeps_its_epoch_when_its_founder_restarts)
+{
+    change_original("{\"change\":\"pool_begin\",\"prefix\":\"live\",\"policy\":{\"kind\":\"volatile\",\"shards\":1}}");
+    OK(close_store());
+    discard();
+    load_full_image();
+    OK(STEP("found", ""));
+    start_node((unsigned)__builtin_ctzll(map->shards[map->shard_count - 1].founders), 2);
+    cr_assert(map->image.interrupted);
+    cr_assert_eq(map->shards[map->shard_count - 1].epoch, 1);
+}
