@@ -1,6 +1,7 @@
 /* When a leader proposes a WIRE_COMMAND_CLOCK (see machine_clock.c): before the first entry after a gap in the
  * timeline, and before the first write with an event time. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_order.h"
@@ -39,17 +40,28 @@ static bool queue_at(struct replica *self, uint32_t first, uint64_t skipped_ns)
     return true;
 }
 
+/* The downtime of a restore is a gap too, and lasts until the store runs. */
+static uint64_t latest_gap_end(const struct host *host, uint64_t now)
+{
+    const struct map_image *restore = &host->image.restore;
+    if (restore->at_ns != 0 && restore->resumed_ns == 0)
+        return now;
+    return MAX(timeline_gap_end(&host->clocks.steady.timeline), restore->resumed_ns);
+}
+
 void clock__before_proposing(struct replica *self, uint32_t first)
 {
     struct host *host = self->host;
     if (self->machine == NULL || self->paxos.role != PAXOS_LEADER)
         return;
     hlc_merge(&host->clock, paxos_time_floor(&self->paxos));
-    uint64_t now = host__turn_wall(host), gap_end = timeline_gap_end(&host->clocks.steady.timeline), skipped = 0;
+    uint64_t now = host__turn_wall(host), gap_end = latest_gap_end(host, now), skipped = 0;
     bool switches = self->event_time_seen && !self->order_said;
     self->event_time_seen = false;
     if (gap_end > self->clock_said_ns) {
-        uint64_t kept_from = timeline_before(&host->clocks.steady.timeline, now, MACHINE_ANSWER_KEPT_NS);
+        struct timeline timeline;
+        clock__timeline(host, &timeline);
+        uint64_t kept_from = timeline_before(&timeline, now, MACHINE_ANSWER_KEPT_NS);
         skipped = kept_from >= gap_end || now - kept_from < MACHINE_ANSWER_KEPT_NS
                       ? 0
                       : now - kept_from - MACHINE_ANSWER_KEPT_NS;

@@ -110,3 +110,23 @@ Test(shard_image, ages_go_on_from_the_image_once_the_store_runs)
     cr_assert_float_eq((double)(clock__before(host, S) - image.resumed_ns), 3e9, 1e7);
     cr_assert_float_eq((double)(image.at_ns - clock__before(host, 10 * S)), 6e9, 1e7);
 }
+
+Test(shard_image, an_idempotency_key_outlives_the_downtime_of_a_restore)
+{
+    struct small_link link = {0};
+    start(1);
+    small.keyed = true;
+    small_put("key", "1", 1);
+    const uint64_t at = host_time(small.nodes[1].host);
+    small_stop(1);
+    small.wall += 86'400 * S;
+    small_start(1);
+    small_wait_leader();
+    follow(1, (struct map_image){.since = 2, .at_ns = at, .resumed_ns = host_time(small.nodes[1].host)});
+    small.keyed = false;
+    small_put("other", "x", 1);
+    small.keyed = true;
+    small_send_write(1, &link, "key", "1", 1, 0);
+    small_run(50 * SMALL_MS);
+    cr_assert(link.replies == 1 && (link.header.flags & WIRE_FLAG_REPLAYED) != 0);
+}
