@@ -153,7 +153,7 @@ static enum sluice_status adopt(struct edit *edit, struct map *map, bool keeps_p
 
 /* --- The steps --- */
 
-/* A store that a restore of the same chain has filled has nothing of its own. */
+/* A store that an image of the same chain has filled has nothing of its own. One that took its versions may have. */
 static enum sluice_status close_store(struct edit *edit)
 {
     struct map *own = edit->next;
@@ -162,7 +162,8 @@ static enum sluice_status close_store(struct edit *edit)
     const enum sluice_status status =
         read_id(edit, "first", first) ? read_map(edit, omitted_of(edit), &map) : SLUICE_OK;
     if (map != NULL && restore__has_nodes(edit, map) &&
-        (strcmp(own->history.restore.first, first) == 0 || restore__drops_nothing(edit, map))) {
+        ((own->image.at_ns != 0 && strcmp(own->history.restore.first, first) == 0) ||
+         restore__drops_nothing(edit, map))) {
         own->image.phase = MAP_IMAGE_CLOSED;
         own->image.since = own->epoch + 1;
     }
