@@ -1141,7 +1141,7 @@ paths:
         - {name: last, in: query, description: "With `step=end`: the `id` of the last backup restored in full, which a later run may continue.", schema: {type: string}}
         - {name: until, in: query, description: "Required with `step`: the time up to which the run restores.", schema: {type: string}}
         - {name: final, in: query, description: "With `step`: refuse a store that was already restored to a time after `until`.", schema: {type: boolean, default: false}}
-        - {name: token_id, in: query, description: "Restores this stored token instead of a block; the body is its `record` from the backup. Needs a token from the gateway's token file. `restored` is false if this cluster has revoked it.", schema: {type: string}}
+        - {name: token_id, in: query, description: "Restores this stored token instead of a block; the body is its `record` from the backup. Needs a token from the gateway's token file. `restored` is false if this cluster has revoked it. While the restore of an image is paused, the body `{}` removes the token.", schema: {type: string}}
         - {name: waiting, in: query, description: "After `step=end`: queues a page of the backup's waiting events for an installed lambda. docs/design/formats.md describes the body.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
       requestBody:

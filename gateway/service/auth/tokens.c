@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/admin/mirror.h"
 #include "core/base/text.h"
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/auth/auth__.h"
@@ -444,6 +445,23 @@ static void on_restore_read(void *arg, const struct sluice_answer *answer)
         finish(job, NULL);
 }
 
+/* An image brings its tokens to any gateway, also to one that manages none or has not read them yet. */
+static bool is_removal(const struct job *job)
+{
+    const struct map *map = sluice__map(job->call->service->client);
+    return json_is_object(job->restored) && json_object_size(job->restored) == 0 && map != NULL &&
+           map->image.phase == MAP_IMAGE_PAUSED;
+}
+
+static void on_removed(void *arg, const struct sluice_answer *answer)
+{
+    struct job *job = arg;
+    if (answer->status == SLUICE_OK || is_missing(answer) || answer->status == SLUICE_CONDITION_FAILED)
+        finish(job, json_pack("{s:b}", "restored", false));
+    else
+        fail_with(job, answer);
+}
+
 static bool read_restored(struct job *job, const void *record, size_t size)
 {
     struct service_call *call = job->call;
@@ -452,14 +470,17 @@ static bool read_restored(struct job *job, const void *record, size_t size)
         (void)json_object_del(call->arguments, "token_id"); /* as in begin_with_token */
         return service_refuse(call, SLUICE_INVALID, "token_id must be %u hex digits", TOKEN_ID_LENGTH);
     }
-    if (!service_check(call) || !has_tokens(call))
+    if (!service_check(call))
+        return false;
+    job->restored = size <= RECORD_BYTES_MAX ? json_loadb(record, size, JSON_REJECT_DUPLICATES, NULL) : NULL;
+    const bool removes = is_removal(job);
+    if (!removes && !has_tokens(call))
         return false;
     /* Otherwise a stored token could make one that outlives it. */
     if (call->subject->kind == AUTH_KIND_STORED)
         return service_refuse(call, SLUICE_FORBIDDEN, "restoring a token needs a token from the gateway's token file");
     memcpy(job->key + strlen(TOKEN_KEY_PREFIX), id, TOKEN_ID_LENGTH + 1);
-    job->restored = size <= RECORD_BYTES_MAX ? json_loadb(record, size, JSON_REJECT_DUPLICATES, NULL) : NULL;
-    return auth__stored_valid(job->auth, job->restored, &job->expires_ns) ||
+    return removes || auth__stored_valid(job->auth, job->restored, &job->expires_ns) ||
            service_refuse(call, SLUICE_INVALID, "the body must be a token's record of at most %u bytes",
                           RECORD_BYTES_MAX);
 }
@@ -469,10 +490,14 @@ void service_restore_token(struct service_call *call, const void *record, size_t
     call->done = done;
     call->arg = arg;
     struct job *job = begin(call);
-    if (job != NULL && read_restored(job, record, size))
-        read_object(job, on_restore_read);
-    else if (job != NULL)
+    if (job == NULL)
+        return;
+    if (!read_restored(job, record, size))
         finish(job, NULL);
+    else if (is_removal(job))
+        write_object(job, (struct sluice_operation){.kind = SLUICE_DELETE, .if_present = true}, on_removed);
+    else
+        read_object(job, on_restore_read);
 }
 
 /* --- Tickets --- */

@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "client/admin/mirror.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
 #include "gateway/service/inputs/monitor__.h"
@@ -86,7 +87,8 @@ static void on_presence(void *arg, const struct sluice_answer *answer)
 
 void input_monitor_tick(struct input_monitor *self)
 {
-    if (self->refreshing || self->service->closing || !inputs_have_pool(self->service->client))
+    if (self->refreshing || self->service->closing || !inputs_have_pool(self->service->client) ||
+        sluice__map(self->service->client)->image.phase != MAP_IMAGE_NONE)
         return;
     self->refreshing = true;
     presence__update(self, on_presence);

@@ -4,6 +4,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/admin/mirror.h"
+
 struct input_table *input_table_create(void)
 {
     struct input_table *self = calloc(1, sizeof(*self));
@@ -165,6 +167,7 @@ struct load {
     struct input_table *table;
     struct inputs_caller caller; /* its argument is this load */
     bool force;
+    uint64_t restore;     /* the map's, when the load began */
     json_t *expectations; /* until the table has them */
     sluice_done done;
     void *arg;
@@ -234,6 +237,7 @@ static void on_page(void *arg, const struct sluice_answer *answer)
     if (good && answer->cursor == NULL) {
         install_expectations(self, answer->at_ns);
         self->table->loaded_ns = MAX(self->table->loaded_ns, answer->at_ns);
+        self->table->restore = self->restore;
     }
     pthread_mutex_unlock(&self->table->lock);
     if (good && answer->cursor != NULL)
@@ -261,7 +265,7 @@ static void on_last_change(void *arg, const struct sluice_answer *answer)
     }
     const uint64_t changed_ns = answer->status == SLUICE_OK ? answer->objects[0].time_ns : 1;
     pthread_mutex_lock(&self->table->lock);
-    const bool current = self->table->loaded_ns >= changed_ns;
+    const bool current = self->table->loaded_ns >= changed_ns && self->table->restore == self->restore;
     pthread_mutex_unlock(&self->table->lock);
     if ((current && !self->force) || (answer->status != SLUICE_OK && !inputs_have_pool(self->caller.client)))
         finish(self, SLUICE_OK, "");
@@ -279,6 +283,8 @@ void input_table_refresh(struct input_table *self, const struct inputs_caller *c
         return;
     }
     *load = (struct load){.table = self, .caller = *caller, .force = force, .done = done, .arg = caller->arg};
+    const struct map *map = sluice__map(caller->client);
+    load->restore = map != NULL ? map->image.since : 0;
     load->caller.arg = load;
     inputs_get(&load->caller, INPUTS_CHANGE_KEY, true, on_last_change);
 }

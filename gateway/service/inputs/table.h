@@ -37,6 +37,7 @@ struct input_table {
     json_t *warnings;         /* by prefix: why some of its keys are not monitored */
     uint64_t expectations_ns; /* the commit time as of which the table has the expectations */
     uint64_t loaded_ns;       /* and all records; 0: it has never been loaded */
+    uint64_t restore;         /* map_image.since at that time: an image's records replace all, and look older */
     uint64_t due_ns;          /* monotonic; no entry is due earlier */
 };
 
