@@ -400,6 +400,8 @@ static int cluster_show(int argc, char **argv)
             show_refill(json_array_get(json_object_get(json, "nodes"), i));
         show_outage(json);
         show_rollout(json);
+        if (json_is_string(json_object_get(json, "restore")))
+            cli_printf(stdout, "\nRestore: %s.\n", json_string_value(json_object_get(json, "restore")));
         show_clocks(json_object_get(json, "nodes"));
         putchar('\n');
         show_shards(json_object_get(json, "shards"));

@@ -153,8 +153,14 @@ void doctor_check_cluster(struct findings *out, const struct cli_common *common)
         earlier = status;
         status = get_status(out, common);
     }
-    if (status != NULL) {
+    if (status != NULL)
         findings_pass(out, "gateway", "%s responds", common->url);
+    if (json_is_string(json_object_get(status, "restore"))) {
+        /* Shards without leaders and lambdas that do not run are then no findings of their own. */
+        findings_add(out, FINDING_FAILURE, "restore", "%s", member_text(status, "restore"));
+        findings_advise(out, "Wait for `sluice restore`, or run it again while all nodes are up.");
+        doctor_check_nodes(out, status);
+    } else if (status != NULL) {
         doctor_check_shards(out, status, earlier);
         doctor_check_nodes(out, status);
         doctor_check_replacement(out, status);
