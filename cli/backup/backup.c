@@ -14,6 +14,7 @@
 #include "cli/backup/backup_rotation.h"
 #include "cli/backup/backup_site.h"
 #include "cli/backup/command.h"
+#include "cli/backup/image/chain.h"
 #include "cli/common/http.h"
 #include "cli/common/partial.h"
 #include "core/base/clock.h"
@@ -21,6 +22,7 @@
 
 #define SILENCE_SECONDS 600 /* a block may be of many shards' answers, each of which may take the timeout */
 #define ATTEMPTS_MAX    3
+#define IMAGE_NEXT      "image-" /* begins the "next" of an image */
 
 enum {
     OPTION_AT = 256,
@@ -51,11 +53,10 @@ struct backup {
     size_t path_count;
 
     FILE *out;
-    struct backup_reader reader;
-    struct bytes pending; /* what came and is no whole block yet */
-    struct bytes held;    /* whole blocks behind the last mark: written with the next one */
+    struct backup_stream stream;
+    struct bytes held; /* whole blocks behind the last mark: written with the next one */
     uint64_t held_versions;
-    char mark[4096]; /* from where the stream can be had again */
+    char *mark; /* from where the stream can be had again; NULL: only from its start */
     struct backup_reader marked;
     json_t *begin, *end;
     struct backup_lambdas lambdas;
@@ -63,7 +64,9 @@ struct backup {
     json_t *held_notes; /* of `held` */
     struct backup_progress progress;
     bool failed;
-    bool gone; /* what was asked for is kept no longer */
+    bool only_image; /* give up without a word if the store offers a copy of versions instead */
+    bool declined;   /* that has happened */
+    bool gone;       /* what was asked for is kept no longer */
 };
 
 const struct argp_option backup_options[] = {
@@ -179,9 +182,13 @@ static bool write_held(struct backup *self)
 }
 
 /* One whole block, checked already. */
-static bool take_block(struct backup *self, const struct backup_block *block, const uint8_t *body)
+static bool take_block(void *arg, const struct backup_block *block, const uint8_t *body)
 {
+    struct backup *self = arg;
     json_error_t error;
+    self->declined = self->only_image && !self->stream.reader.image;
+    if (self->declined)
+        return false;
     cli_must_status(bytes_append(&self->held, block, sizeof(*block)));
     cli_must_status(bytes_append(&self->held, body, block->body_size));
     self->held_versions += block->count;
@@ -196,6 +203,11 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
         json_auto_t *omitted = backup_lambdas_omitted(&self->lambdas);
         for (size_t i = 0; i < json_array_size(omitted); i++)
             cli_complain(&self->common, "the backup lacks %s", json_string_value(json_array_get(omitted, i)));
+        if (json_is_false(backup_lambdas_list(&self->lambdas, "work_in_progress")) &&
+            json_array_size(backup_lambdas_list(&self->lambdas, "lambdas")) > 0)
+            cli_complain(&self->common,
+                         "this backup is a copy of versions, so it lacks the work in progress of lambdas, "
+                         "such as waiting events; a backup that leaves nothing out has it");
     }
     if (block->kind == BACKUP_NOTE)
         json_array_append_new(self->held_notes, json_loadb((const char *)body, block->body_size, 0, &error));
@@ -203,46 +215,36 @@ static bool take_block(struct backup *self, const struct backup_block *block, co
         backup_lambdas_take(&self->lambdas, body, block->body_size, 0);
     if (block->kind == BACKUP_END)
         self->end = json_loadb((const char *)body, block->body_size, 0, &error);
-    if (block->kind == BACKUP_MARK && block->body_size < sizeof(self->mark)) {
-        memcpy(self->mark, body, block->body_size);
-        self->mark[block->body_size] = '\0';
-        self->marked = self->reader;
+    if (block->kind == BACKUP_END && self->stream.reader.image) {
+        (void)json_object_update(self->begin, self->end); /* only now is its time known */
+        backup_notes_take_end(&self->notes, &self->common, self->end);
     }
-    return block->kind == BACKUP_RECORDS || block->kind == BACKUP_CHUNK || block->kind == BACKUP_NOTE ||
-           block->kind == BACKUP_KEYS || write_held(self);
+    if (block->kind == BACKUP_MARK) {
+        free(self->mark);
+        self->mark = cli_must(strndup((const char *)body, block->body_size));
+        self->marked = self->stream.reader;
+    }
+    return (block->kind != BACKUP_BEGIN && block->kind != BACKUP_LAMBDAS && block->kind != BACKUP_MARK &&
+            block->kind != BACKUP_END) ||
+           write_held(self);
 }
 
 static bool on_data(void *arg, const char *data, size_t size)
 {
     struct backup *self = arg;
-    size_t at = 0;
-    cli_must_status(bytes_append(&self->pending, data, size));
-    while (self->pending.size - at >= sizeof(struct backup_block)) {
-        struct backup_block block;
-        const char *why = NULL;
-        const uint8_t *head = self->pending.data + at, *body = head + sizeof(block);
-        bool good = backup_block_read(&self->reader, head, &block, &why) == SLUICE_OK;
-        if (good && self->pending.size - at - sizeof(block) < block.body_size)
-            break;
-        good = good && backup_body_read(&self->reader, &block, body, &why) == SLUICE_OK;
-        if (!good) {
-            cli_complain(&self->common, "%s sent a corrupt block: %s", self->common.url, why);
-            return false; /* it is asked for again */
-        }
-        at += sizeof(block) + block.body_size;
-        if (!take_block(self, &block, body))
-            return false;
-    }
-    memmove(self->pending.data, self->pending.data + at, self->pending.size - at);
-    self->pending.size -= at;
-    return true;
+    return backup_stream_feed(&self->stream, &self->common, data, size, take_block, self);
+}
+
+static bool continues_image(const char *since)
+{
+    return since != NULL && strncmp(since, IMAGE_NEXT, strlen(IMAGE_NEXT)) == 0;
 }
 
 /* `admin`: ask for the parts that need that role, too. */
 static void request_path(const struct backup *self, const char *since, bool admin, struct bytes *path)
 {
     cli_must_status(bytes_printf(path, "/v1/backup"));
-    if (self->mark[0] != '\0') {
+    if (self->mark != NULL) {
         cli_query(path, "cursor", self->mark);
         return;
     }
@@ -286,23 +288,27 @@ static int transfer(struct backup *self, const char *since)
         struct http_request request = {
             .method = "GET", .path = cli_text(&path), .silence_s = SILENCE_SECONDS, .sink = on_data, .arg = self};
         /* A token without the admin role still gives a backup of the objects. */
-        const bool may_retry = admin && self->mark[0] == '\0';
+        const bool may_retry = admin && self->mark == NULL;
         request.quiet[0] = may_retry ? 403 : 0;
         code = http_call(&self->common, &request, &answer);
         long status = answer.status;
         bool refused = status >= 400 && status < 500 && status != 429;
-        self->gone = status == 410;
+        self->gone = status == 410 || (status == 403 && !admin && continues_image(since));
         http_answer_free(&answer);
         bytes_free(&path);
+        if (self->declined || (self->only_image && may_retry && status == 403)) {
+            self->declined = true;
+            return CLI_ERROR;
+        }
         if (may_retry && status == 403) {
             admin = false;
             continue;
         }
-        if (self->end != NULL || self->failed || refused || self->mark[0] == '\0')
+        if (self->end != NULL || self->failed || refused || self->mark == NULL)
             break;
-        self->reader = self->marked;
+        self->stream.reader = self->marked;
         json_array_clear(self->held_notes);
-        self->pending.size = self->held.size = 0;
+        self->stream.pending.size = self->held.size = 0;
         self->held_versions = 0;
         if (self->progress.bytes > before)
             heard_ns = clock_monotonic_ns();
@@ -332,6 +338,24 @@ static void complain_none(const struct backup *self, const char *since, int code
 
 /* --- Where it goes ------------------------------------------------------------------------------------------------ */
 
+static char *next_of(const struct cli_common *common, const struct backup_link *link)
+{
+    struct bytes text = {0};
+    const uint64_t history = backup_time(link->begin, "history");
+    if (link->image && json_object_get(link->begin, "next") == NULL) {
+        cli_complain(common, "%s is corrupt: it ends before the backup does", link->path);
+        return NULL;
+    }
+    if (link->image)
+        return cli_must(strdup(backup_text(link->begin, "next")));
+    cli_must_status(bytes_printf(&text, "%s-%llu", link->id, (unsigned long long)link->at));
+    if (history != 0)
+        cli_must_status(bytes_printf(&text, "-%llu", (unsigned long long)history));
+    char *next = cli_must(strdup(cli_text(&text)));
+    bytes_free(&text);
+    return next;
+}
+
 /* "next" of a manifest, or of a folder's latest backup; heap, NULL after a complaint. */
 static char *read_since(struct backup *self)
 {
@@ -342,14 +366,8 @@ static char *read_since(struct backup *self)
         struct backup_link *links;
         size_t count;
         char *paths[] = {(char *)(uintptr_t)self->since};
-        if (backup_links_read(&self->common, paths, 1, &links, &count)) {
-            cli_must_status(
-                bytes_printf(&text, "%s-%llu", links[count - 1].id, (unsigned long long)links[count - 1].at));
-            uint64_t history = backup_time(links[count - 1].begin, "history");
-            if (history != 0)
-                cli_must_status(bytes_printf(&text, "-%llu", (unsigned long long)history));
-            next = cli_must(strdup(cli_text(&text)));
-        }
+        if (backup_links_read(&self->common, paths, 1, &links, &count))
+            next = next_of(&self->common, &links[count - 1]);
         backup_links_free(links, count);
     } else if (cli_read_file(&self->common, self->since, &text)) {
         json_error_t error;
@@ -395,6 +413,7 @@ static bool write_manifest(const struct backup *self, const char *path, const ch
 {
     json_t *manifest = json_copy(self->begin);
     json_object_del(manifest, "content");
+    json_object_del(manifest, "map");
     json_object_update(manifest, self->end);
     json_object_set_new(manifest, "bytes", json_sprintf("%llu", (unsigned long long)self->progress.bytes));
     if (self->notes.unreadable > 0)
@@ -462,7 +481,8 @@ static int make(struct backup *self, const char *since)
         backup_rotation_protect(self->out);
     partial_guard(piped ? NULL : cli_text(&partial));
     int code = transfer(self, since);
-    backup_progress(&self->progress, true);
+    if (!self->declined)
+        backup_progress(&self->progress, true);
     if (code == CLI_OK && piped && fflush(stdout) != 0) {
         cli_complain(&self->common, "the backup cannot be written: %s", strerror(errno));
         code = CLI_ERROR;
@@ -489,7 +509,8 @@ static void free_attempt(struct backup *self)
     json_decref(self->held_notes);
     json_decref(self->begin);
     json_decref(self->end);
-    bytes_free(&self->pending);
+    free(self->mark);
+    bytes_free(&self->stream.pending);
     bytes_free(&self->held);
 }
 
@@ -505,6 +526,9 @@ static int make_with_retries(struct backup *options, const char *since)
         if (made && self.rotation.chains != 0)
             options->made = json_incref(self.begin);
         free_attempt(&self);
+        options->declined = self.declined;
+        if (self.declined)
+            return code;
         if (self.gone && started && repeatable && attempts++ < ATTEMPTS_MAX) {
             cli_complain(&self.common, "starting again");
         } else if (self.gone && !started && since != NULL && self.or_full) {
@@ -518,6 +542,26 @@ static int make_with_retries(struct backup *options, const char *since)
     }
 }
 
+/* A chain has backups of one kind. Whether an image can be had depends on the token and the store too, so it is tried.
+ */
+static int make_of_wanted_kind(struct backup *self, const char *since)
+{
+    const bool wants_image =
+        self->at[0] == '\0' && !self->no_history && !self->no_lambdas && !self->no_tokens && !self->no_mirrors;
+    if (since == NULL || !self->or_full || wants_image == continues_image(since))
+        return make_with_retries(self, since);
+    self->only_image = wants_image;
+    const int code = make_with_retries(self, NULL);
+    if (!self->declined) {
+        if (code == CLI_OK)
+            cli_complain(&self->common, "this backup begins a new chain, because the previous one is %s",
+                         wants_image ? "a copy of versions" : "an image, which leaves nothing out");
+        return code;
+    }
+    self->only_image = self->declined = false;
+    return make_with_retries(self, since);
+}
+
 /* With --or-full, a backup is made even if the previous one cannot be read. The exit code still reports that. */
 static int make_since(struct backup *self)
 {
@@ -529,7 +573,7 @@ static int make_since(struct backup *self)
     if (since == NULL)
         cli_complain(&self->common, "%s %s; making a full backup", self->since,
                      first ? "has no backup yet" : "cannot be continued");
-    const int code = make_with_retries(self, since);
+    const int code = make_of_wanted_kind(self, since);
     free(since);
     if (code != CLI_OK || !unreadable)
         return code;
@@ -553,9 +597,19 @@ static int make_in_rotation(struct backup *self)
 static bool is_continued(const struct backup_link *links, size_t count, size_t index)
 {
     for (size_t i = 0; i < count; i++)
-        if (strcmp(links[i].since, links[index].id) == 0)
+        if (strcmp(links[i].since, links[index].last) == 0)
             return true;
     return false;
+}
+
+static bool check_images(const struct backup_chain *files, struct backup_notes *notes)
+{
+    struct image_chain chain = {0};
+    const bool good = image_chain_read(&chain, files->common, files->links, files->length, 0);
+    for (size_t i = 0; good && i < chain.length; i++)
+        backup_notes_take_end(notes, files->common, chain.images[i].facts);
+    image_chain_free(&chain);
+    return good;
 }
 
 /* The latest chain must be complete. Of an older one, the first backups may have been deleted already. */
@@ -573,7 +627,8 @@ static bool verify_chains(const struct backup *self, const struct backup_link *l
             cli_complain(&self->common, "%s cannot be restored: an earlier backup of its chain is missing",
                          links[i].path);
         else
-            good = backup_chain_check(&checked, !self->no_lambdas, &notes) != 0 &&
+            good = (links[i].image ? check_images(&checked, &notes)
+                                   : backup_chain_check(&checked, !self->no_lambdas, &notes) != 0) &&
                    (backup_notes_verdict(&notes, &self->common, links[i].path) == CLI_OK || i < count - 1);
         backup_notes_free(&notes);
         backup_chain_close(&checked);
@@ -608,12 +663,15 @@ static void read_arguments(struct backup *self, int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "FOLDER|-",
         .doc =
-            "Backs up the whole store as of one instant, while it keeps serving: every retained version, pools, "
-            "quotas, holds, tokens, mirrors, and lambdas with their state and open windows.\v"
+            "Backs up the whole store as of one instant, while it keeps serving. The backup is an image: after its "
+            "restore, the site goes on as after a power cut.\v"
             "A backup is one file with checksums, readable only by its owner, and a manifest beside it. A folder "
             "takes the backups of only one store, and of the stores that were restored from it. An "
-            "incremental backup holds every version since the previous backup, so any moment in between can be "
-            "restored. After a restore or a pool removal the next backup must be a full one. --timeout limits "
+            "incremental backup holds what has changed since the previous one. After a restore, the next backup must "
+            "be a full one.\n"
+            "With --at, an option that leaves something out, or a token without the admin role, the backup is a copy "
+            "of versions instead. It has objects and definitions, but no waiting events and no causes.\n"
+            "--timeout limits "
             "each read of a shard, not the whole backup. A broken transfer resumes until it has made no progress for "
             "twice that time. A silent connection counts as broken after 10 minutes.\n" CLI_TIME_DOC "Examples:\n"
             "  sluice backup /backups/farm\n"

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "protocol/backup/image.h"
 
 #define SHOW_NS (NS_PER_S / 2)
 
@@ -69,6 +70,38 @@ int backup_file_next(const struct cli_common *common, struct backup_file *self)
     return 1;
 }
 
+void backup_file_append_block(const struct backup_file *self, struct bytes *out)
+{
+    cli_must_status(bytes_append(out, &self->block, sizeof(self->block)));
+    cli_must_status(bytes_append(out, self->body.data, self->body.size));
+}
+
+bool backup_stream_feed(struct backup_stream *self, const struct cli_common *common, const char *data, size_t size,
+                        bool (*take)(void *arg, const struct backup_block *block, const uint8_t *body), void *arg)
+{
+    size_t at = 0;
+    cli_must_status(bytes_append(&self->pending, data, size));
+    while (self->pending.size - at >= sizeof(struct backup_block)) {
+        struct backup_block block;
+        const char *why = NULL;
+        const uint8_t *head = self->pending.data + at, *body = head + sizeof(block);
+        bool good = backup_block_read(&self->reader, head, &block, &why) == SLUICE_OK;
+        if (good && self->pending.size - at - sizeof(block) < block.body_size)
+            break;
+        good = good && backup_body_read(&self->reader, &block, body, &why) == SLUICE_OK;
+        if (!good) {
+            cli_complain(common, "%s sent a corrupt block: %s", common->url, why);
+            return false;
+        }
+        at += sizeof(block) + block.body_size;
+        if (!take(arg, &block, body))
+            return false;
+    }
+    memmove(self->pending.data, self->pending.data + at, self->pending.size - at);
+    self->pending.size -= at;
+    return true;
+}
+
 bool backup_file_verify(const struct cli_common *common, const char *path, uint64_t *versions, uint64_t *bytes)
 {
     struct backup_file file;
@@ -107,6 +140,34 @@ uint64_t backup_earliest(const json_t *begin)
                                                                                          : backup_time(begin, "cut_ns");
 }
 
+/* An image that is cut short or corrupt there has no "next". It takes its place among the others by its start, and
+ * fails only when it is used. */
+static void read_image_end(const struct backup_file *file, struct backup_link *link)
+{
+    struct {
+        struct backup_block head;
+        char body[IMAGE_END_BYTES];
+    } end = {0};
+    struct backup_block block;
+    const char *why = NULL;
+    bool good = fseeko(file->file, -(off_t)sizeof(end), SEEK_END) == 0 && fread(&end, sizeof(end), 1, file->file) == 1;
+    struct backup_reader reader = {.next = end.head.number, .open = true, .image = true};
+    memcpy(reader.id, end.head.id, sizeof(reader.id));
+    good = good && backup_block_read(&reader, &end.head, &block, &why) == SLUICE_OK && block.kind == BACKUP_END &&
+           block.body_size == sizeof(end.body) && backup_body_read(&reader, &block, end.body, &why) == SLUICE_OK;
+    json_auto_t *facts = good ? json_loadb(end.body, sizeof(end.body), 0, NULL) : NULL;
+    (void)json_object_del(link->begin, "map");
+    if (json_object_update(link->begin, facts) == 0) {
+        link->at = backup_time(facts, "at_ns");
+        backup_id_text(block.id, link->last);
+        return;
+    }
+    char time[CLOCK_TEXT_BYTES];
+    link->at = backup_time(link->begin, "started_ns");
+    clock_format_rfc3339(link->at, time);
+    (void)json_object_set_new(link->begin, "at", json_string(time));
+}
+
 static bool read_link(const struct cli_common *common, const char *path, struct backup_link *out)
 {
     struct backup_file file;
@@ -119,6 +180,10 @@ static bool read_link(const struct cli_common *common, const char *path, struct 
         snprintf(out->since, sizeof(out->since), "%s", backup_text(file.begin, "since"));
         out->begin = json_incref(file.begin);
         out->path = cli_must(strdup(path));
+        out->image = file.reader.image;
+        memcpy(out->last, out->id, sizeof(out->last));
+        if (out->image)
+            read_image_end(&file, out);
     }
     backup_file_close(&file);
     return good;
@@ -209,7 +274,7 @@ void backup_links_free(struct backup_link *links, size_t count)
 static size_t find(const struct backup_link *links, size_t count, const char *id)
 {
     size_t i = 0;
-    while (i < count && strcmp(links[i].id, id) != 0)
+    while (i < count && strcmp(links[i].last, id) != 0)
         i++;
     return i;
 }
@@ -273,7 +338,7 @@ size_t backup_links_choose(const struct cli_common *common, const struct backup_
 
 void backup_progress(struct backup_progress *self, bool last)
 {
-    char size[CLI_NUMBER_BYTES], rate[CLI_NUMBER_BYTES];
+    char size[CLI_NUMBER_BYTES], rate[CLI_NUMBER_BYTES], share[CLI_NUMBER_BYTES] = "";
     uint64_t now = clock_monotonic_ns();
     if (self->begun_ns == 0)
         self->begun_ns = now;
@@ -282,6 +347,15 @@ void backup_progress(struct backup_progress *self, bool last)
     self->shown_ns = now;
     cli_size_text(self->bytes, size);
     cli_size_text(self->bytes * 1000 / ((now - self->begun_ns) / NS_PER_MS + 1), rate);
-    fprintf(stderr, "\r%s %llu versions, %s, %s a second   %s", self->verb, (unsigned long long)self->versions, size,
-            rate, last ? "\n" : "");
+    if (self->total_bytes != 0)
+        snprintf(share, sizeof(share), " (%u%%)", (unsigned)(self->bytes * 100 / self->total_bytes));
+    fprintf(stderr, "\r%s %llu versions, %s%s, %s a second   %s", self->verb, (unsigned long long)self->versions, size,
+            share, rate, last ? "\n" : "");
+}
+
+void backup_progress_add(struct backup_progress *self, const struct backup_block *block)
+{
+    self->versions += block->count;
+    self->bytes += sizeof(*block) + block->body_size;
+    backup_progress(self, false);
 }

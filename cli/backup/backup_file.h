@@ -21,6 +21,17 @@ bool backup_file_open(const struct cli_common *common, struct backup_file *self,
 /* 1: the next block is there; 0: the file ended where a backup did; -1: after a complaint that names file and place. */
 int backup_file_next(const struct cli_common *common, struct backup_file *self);
 void backup_file_close(struct backup_file *self);
+/* Appends the current block with its header. */
+void backup_file_append_block(const struct backup_file *self, struct bytes *out);
+
+/* A backup that arrives in pieces of any size. Zero-initialise it. */
+struct backup_stream {
+    struct backup_reader reader;
+    struct bytes pending; /* what came and is no whole block yet */
+};
+/* Gives each whole block to `take`, once it is checked. False: `take` said so, or after a complaint. */
+bool backup_stream_feed(struct backup_stream *self, const struct cli_common *common, const char *data, size_t size,
+                        bool (*take)(void *arg, const struct backup_block *block, const uint8_t *body), void *arg);
 
 /* Members of a backup's documents: "" and 0 where they are missing. Times are nanoseconds, written as text. */
 const char *backup_text(const json_t *document, const char *name);
@@ -33,8 +44,10 @@ uint64_t backup_earliest(const json_t *begin);
 struct backup_link {
     char *path;
     char id[BACKUP_ID_TEXT_BYTES], since[BACKUP_ID_TEXT_BYTES]; /* since: empty where it stands by itself */
+    char last[BACKUP_ID_TEXT_BYTES]; /* what the next link continues: `id`, unless further images are appended */
     uint64_t at, cut;
-    json_t *begin;
+    json_t *begin; /* of an image: with the members of the file's last block, because only that has the time */
+    bool image;
 };
 /* What the paths hold, files or folders of them, by rising time: heap. False after a complaint; the
  * readable backups of a folder are there even then. */
@@ -56,8 +69,10 @@ bool backup_file_verify(const struct cli_common *common, const char *path, uint6
 /* One line on a terminal, written over and over. */
 struct backup_progress {
     uint64_t versions, bytes, begun_ns, shown_ns;
+    uint64_t total_bytes; /* 0: unknown */
     const char *verb;
 };
 void backup_progress(struct backup_progress *self, bool last);
+void backup_progress_add(struct backup_progress *self, const struct backup_block *block);
 
 #endif

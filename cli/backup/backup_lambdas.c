@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "cli/backup/backup_file.h"
+#include "cli/common/temporary.h"
 #include "core/base/crc.h"
 #include "protocol/lambda/files/bundle.h"
 #include "protocol/lambda/parked.h"
@@ -70,17 +71,10 @@ static void note_needs(struct backup_lambdas *self, const char *name, const stru
     bundle_close(&bundle);
 }
 
-/* Not /tmp, which is often in memory. */
-static const char *spool_folder(void)
-{
-    const char *folder = getenv("TMPDIR");
-    return folder != NULL && *folder != '\0' ? folder : access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
-}
-
 static FILE *spool_create(void)
 {
     struct bytes name = {0};
-    cli_must_status(bytes_printf(&name, "%s/sluice-wheels-XXXXXX", spool_folder()));
+    cli_must_status(bytes_printf(&name, "%s/sluice-wheels-XXXXXX", temporary_folder()));
     char *path = cli_must(strdup(cli_text(&name)));
     int fd = mkostemp(path, O_CLOEXEC), error = errno;
     if (fd >= 0)
@@ -120,7 +114,7 @@ bool backup_lambdas_chunk(const struct cli_common *common, const struct backup_l
         return true;
     }
     cli_complain(common, "the lambdas' wheels cannot be kept in %s: %s; set TMPDIR, and restore with --only-lambdas",
-                 spool_folder(), strerror(errno));
+                 temporary_folder(), strerror(errno));
     return false;
 }
 

@@ -44,6 +44,15 @@ void backup_notes_take(struct backup_notes *self, const struct cli_common *commo
     }
 }
 
+void backup_notes_take_end(struct backup_notes *self, const struct cli_common *common, const json_t *end)
+{
+    const uint64_t lost = backup_time(end, "lost_entries");
+    self->unreadable += lost;
+    if (lost > 0)
+        cli_complain(common, "the backup of %s lacks %llu value%s that no replica could read", backup_text(end, "at"),
+                     (unsigned long long)lost, lost == 1 ? "" : "s");
+}
+
 int backup_notes_verdict(const struct backup_notes *self, const struct cli_common *common, const char *what)
 {
     if (self->unreadable == 0 && !self->incomplete)

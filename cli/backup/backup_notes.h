@@ -14,6 +14,8 @@ struct backup_notes {
 bool backup_note_is(const json_t *note, const char *kind);
 /* Tells the user what the note means. `at` is the time to restore if that lies within the note's backup, or else 0. */
 void backup_notes_take(struct backup_notes *self, const struct cli_common *common, const json_t *note, uint64_t at);
+/* The same for the END document of an image, which counts what it lacks. */
+void backup_notes_take_end(struct backup_notes *self, const struct cli_common *common, const json_t *end);
 /* The exit code for `what`, which has succeeded otherwise; it prints the reason. */
 int backup_notes_verdict(const struct backup_notes *self, const struct cli_common *common, const char *what);
 void backup_notes_free(struct backup_notes *self);

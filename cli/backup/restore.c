@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/backup/backup_owner.h"
+#include "cli/backup/image/restore.h"
 #include "cli/backup/restore.h"
 #include "cli/backup/restore_keys.h"
 #include "cli/common/http.h"
@@ -48,6 +49,7 @@ struct restore {
     bool finishing; /* an earlier run has left only the lambdas and deferred retention; implies only_lambdas */
     bool known;     /* the current backup is a link of the chain, not one of a stream */
     struct backup_progress progress;
+    struct restore_images images;
 };
 
 static const struct argp_option restore_options[] = {
@@ -494,7 +496,7 @@ static int conclude(struct restore *self, bool deferred, bool lacks_history)
     if (self->notes.incomplete || self->notes.unreadable > 0)
         restore_site_omit(&self->site, "the versions and objects that are named above, also under holds");
     list_lambdas_omitted(self);
-    restore_site_print_omitted(&self->site);
+    restore_site_print_omitted(&self->site, false);
     return code != CLI_OK ? code : lacks_history || inputs != CLI_OK ? CLI_ERROR : pools;
 }
 
@@ -532,16 +534,35 @@ static int finish(struct restore *self, bool deferred)
         code = CLI_ERROR;
     if (code != CLI_OK) {
         cli_complain(&self->common, "the restore has stopped before the lambdas; fix the cause and run it again");
-        restore_site_print_omitted(&self->site);
+        restore_site_print_omitted(&self->site, false);
         return code;
     }
     return conclude(self, deferred, lacks_history);
+}
+
+/* A copy out of images is one backup. This gives it a predecessor, with the lambdas and policies from before --at. */
+static int take_earlier_definitions(struct restore *self, const char *path)
+{
+    struct backup_file file;
+    int more = backup_file_open(&self->common, &file, path) ? backup_file_next(&self->common, &file) : -1;
+    if (more == 1) {
+        json_array_append_new(self->begins, restore_begin_dup(file.begin, !self->no_selectors));
+        self->lambdas.keep = true;
+        backup_lambdas_start(&self->lambdas, restore_last(self->begins));
+    }
+    while (more == 1 && (more = backup_file_next(&self->common, &file)) == 1)
+        if (file.block.kind == BACKUP_LAMBDAS)
+            backup_lambdas_take(&self->lambdas, file.body.data, file.body.size, self->at);
+    backup_file_close(&file);
+    return more == 0 ? CLI_OK : CLI_ERROR;
 }
 
 static int restore(struct restore *self)
 {
     bool deferred = false;
     int code = self->chain.links != NULL && !self->only_lambdas ? begin_files(self) : CLI_OK;
+    if (code == CLI_OK && self->images.versions.earlier != NULL)
+        code = take_earlier_definitions(self, self->images.versions.earlier);
     if (code == CLI_OK)
         code = take_blocks(self);
     backup_progress(&self->progress, true);
@@ -563,19 +584,20 @@ static int restore(struct restore *self)
 }
 
 /* Every file is checked before the first version is sent. */
-static int restore_files(struct restore *self)
+static int restore_files(struct restore *self, char *const *paths, size_t path_count)
 {
     struct backup_link *links;
     const struct backup_link **chain = NULL;
     size_t count;
     int code = CLI_ERROR;
-    if (backup_links_read(&self->common, self->paths, self->path_count, &links, &count))
+    if (backup_links_read(&self->common, paths, path_count, &links, &count))
         self->chain.length = backup_links_choose(&self->common, links, count, self->at, &chain);
     if (self->chain.length > 0 && self->at == 0)
         backup_owner_name_other(&self->common, links, count, chain[0]);
     self->chain.links = chain;
-    self->last_at = self->chain.length > 0 ? backup_chain_check(&self->chain, false, NULL) : 0;
-    if (self->last_at != 0)
+    if (self->chain.length > 0 && chain[0]->image)
+        code = restore_images_in_files(&self->images, chain, self->chain.length);
+    else if (self->chain.length > 0 && (self->last_at = backup_chain_check(&self->chain, false, NULL)) != 0)
         code = restore(self);
     else
         cli_complain(&self->common, "nothing was restored");
@@ -592,14 +614,17 @@ int cli_restore(int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "FOLDER|FILE...|-",
         .doc =
-            "Restores backups into an empty store, which may have other nodes and shards than the original. Objects "
-            "keep their version numbers and timestamps. Pools, quotas, holds, lambdas, inputs, tokens and mirrors are "
-            "restored too; the mirrors are paused. It ends with a list of what it left out.\v"
+            "Restores backups into an empty store with any number of nodes, which must all be up. The site then goes "
+            "on "
+            "as after a power cut at the time of the backup, with its mirrors paused. The command ends with a list of "
+            "what it left out.\v"
             "From a folder, the latest backup is restored together with those that it continues. Files are checked "
-            "before the first write; standard input is checked block by block. A store that has data is refused, "
+            "before the store changes; standard input is checked block by block. A store that has data is refused, "
             "unless it holds an earlier part of the same restore: after an interruption, run the same command "
-            "again. The token needs the admin role. --timeout applies to each block (default: 60 "
-            "seconds).\n" CLI_TIME_DOC "Examples:\n"
+            "again. The token needs the admin role. --timeout applies to each request (default: 60 seconds).\n"
+            "With --only-lambdas, an --at between two backups, or a store whose pools differ from the backup's, the "
+            "command moves versions instead, without waiting events and causes. It then needs twice the size of the "
+            "backups in $TMPDIR or /var/tmp.\n" CLI_TIME_DOC "Examples:\n"
             "  sluice restore /backups/farm\n"
             "  sluice restore --at 2026-11-23T02:40:00Z /backups/farm\n"
             "  zstdcat hour-ago.zst | sluice restore -\n" CLI_EXIT_DOC};
@@ -616,7 +641,16 @@ int cli_restore(int argc, char **argv)
     self.begins = cli_must(json_array());
     self.trimmed = cli_must(json_object());
     bool piped = self.path_count == 1 && strcmp(self.paths[0], "-") == 0;
-    int code = piped ? restore(&self) : restore_files(&self);
+    self.images = (struct restore_images){.site = &self.site,
+                                          .no_lambdas = self.no_lambdas,
+                                          .only_lambdas = self.only_lambdas,
+                                          .no_selectors = self.no_selectors};
+    int code = !piped                       ? restore_files(&self, self.paths, self.path_count)
+               : restore_images_are_piped() ? restore_images_piped(&self.images)
+                                            : restore(&self);
+    if (code == CLI_OK && self.images.versions.copy != NULL)
+        code = restore_files(&self, &self.images.versions.copy, 1);
+    restore_images_free(&self.images);
     backup_chain_close(&self.chain);
     backup_lambdas_free(&self.lambdas);
     backup_lambdas_free(&self.earlier);

@@ -48,12 +48,11 @@ static const json_t *next_token(json_t *pending)
     return token;
 }
 
-static void name_token(const json_t *token)
+void restore_name_token(const char *id, const json_t *record)
 {
-    const json_t *record = json_object_get(token, "record"), *grants = json_object_get(record, "grants");
+    const json_t *grants = json_object_get(record, "grants");
     struct bytes line = {0};
-    cli_must_status(
-        bytes_printf(&line, "restored the token %s (%s):", backup_text(token, "id"), backup_text(record, "subject")));
+    cli_must_status(bytes_printf(&line, "restored the token %s (%s):", id, backup_text(record, "subject")));
     for (size_t i = 0; i < json_array_size(grants); i++)
         cli_must_status(bytes_printf(&line, " %s", json_string_value(json_array_get(grants, i)) ?: "?"));
     cli_must_status(bytes_printf(&line, "\n"));
@@ -90,7 +89,7 @@ int restore_tokens(struct restore_site *self, const json_t *begins, size_t *coun
             break;
         }
         if (json_is_true(json_object_get(response, "restored"))) {
-            name_token(token);
+            restore_name_token(call.name, call.body);
             ++*count;
         } else {
             restore_site_omit(self, "the token %s: this store has revoked it", call.name);

@@ -43,16 +43,18 @@ void restore_site_omit(struct restore_site *self, const char *format, ...)
     json_object_set_new(self->left_out, json_string_value(line), json_true());
 }
 
-void restore_site_print_omitted(const struct restore_site *self)
+void restore_site_print_omitted(const struct restore_site *self, bool image)
 {
     struct bytes text = {0};
     cli_must_status(bytes_printf(&text, "left out:\n"));
     for (void *at = json_object_iter(self->left_out); at != NULL; at = json_object_iter_next(self->left_out, at))
         cli_must_status(bytes_printf(&text, "  %s\n", json_object_iter_key(at)));
     cli_must_status(bytes_printf(
-        &text, "  as always: the settings, labels, certificates and token files of nodes and gateways; tickets,\n"
-               "    reservations, unfinished uploads and idempotency keys; the causes of versions; the counters,\n"
-               "    logs and rollback versions of lambdas\n"));
+        &text, "  as always: the settings, labels, certificates and token files of nodes and gateways%s\n",
+        image ? ""
+              : "; tickets,\n"
+                "    reservations, unfinished uploads and idempotency keys; the causes of versions; the counters,\n"
+                "    logs and rollback versions of lambdas"));
     (void)fflush(stdout);
     cli_print_text(stderr, (const char *)text.data, text.size);
     bytes_free(&text);
@@ -125,6 +127,19 @@ int restore_site_begin(struct restore_site *self, const json_t *begins)
     return code == CLI_OK ? lift_quotas(self, begins) : code;
 }
 
+void restore_site_summarize(const struct restore_site *self, size_t quotas, size_t tokens, size_t mirrors)
+{
+    if (self->hold_count + quotas + tokens + mirrors > 0)
+        (void)fprintf(stderr, "restored %zu hold%s, %zu quota%s, %zu token%s and %zu paused mirror%s\n",
+                      self->hold_count, restore_plural(self->hold_count), quotas, restore_plural(quotas), tokens,
+                      restore_plural(tokens), mirrors, restore_plural(mirrors));
+    if (tokens > 0)
+        cli_complain(self->common,
+                     "if you revoked one of these tokens after the backup, run \"sluice token revoke ID\" again");
+    if (mirrors > 0)
+        cli_complain(self->common, "if this store replaces the original, run \"sluice mirror resume NAME\"");
+}
+
 int restore_site_finish(struct restore_site *self, const json_t *begins)
 {
     static const char *const parts[] = {"holds", "quotas", "tokens", "mirrors"};
@@ -143,15 +158,7 @@ int restore_site_finish(struct restore_site *self, const json_t *begins)
         good = restore_quota(self, json_array_get(wanted, i), &quotas) == CLI_OK && good;
     good = restore_tokens(self, begins, &tokens) == CLI_OK && good;
     good = restore_mirrors(self, last, &mirrors) == CLI_OK && good;
-    if (self->hold_count + quotas + tokens + mirrors > 0)
-        (void)fprintf(stderr, "restored %zu hold%s, %zu quota%s, %zu token%s and %zu paused mirror%s\n",
-                      self->hold_count, restore_plural(self->hold_count), quotas, restore_plural(quotas), tokens,
-                      restore_plural(tokens), mirrors, restore_plural(mirrors));
-    if (tokens > 0)
-        cli_complain(self->common,
-                     "if you revoked one of these tokens after the backup, run \"sluice token revoke ID\" again");
-    if (mirrors > 0)
-        cli_complain(self->common, "if this store replaces the original, run \"sluice mirror resume NAME\"");
+    restore_site_summarize(self, quotas, tokens, mirrors);
     return good ? CLI_OK : CLI_ERROR;
 }
 

@@ -23,7 +23,10 @@ int restore_site_begin(struct restore_site *self, const json_t *begins);
 /* After the versions. It continues after a failure. */
 int restore_site_finish(struct restore_site *self, const json_t *begins);
 void restore_site_omit(struct restore_site *self, const char *format, ...) __attribute__((format(printf, 2, 3)));
-void restore_site_print_omitted(const struct restore_site *self);
+/* Counts what is restored, and says what tokens and mirrors need. */
+void restore_site_summarize(const struct restore_site *self, size_t quotas, size_t tokens, size_t mirrors);
+/* `image`: the store has got its shards whole, not their versions. */
+void restore_site_print_omitted(const struct restore_site *self, bool image);
 void restore_site_free(struct restore_site *self);
 
 /* Sends a request for ROUTE followed by the name, and returns the HTTP status. `body` and `out` may be NULL. Failures
@@ -44,6 +47,7 @@ int restore_holds_check(struct restore_site *self, const json_t *begins);
 /* restore_access.c. They add the number of restored items to `*count`. */
 int restore_tokens(struct restore_site *self, const json_t *begins, size_t *count);
 int restore_mirrors(struct restore_site *self, const json_t *begin, size_t *count);
+void restore_name_token(const char *id, const json_t *record);
 /* restore_inputs.c. Call it last: no version can be restored after a notice. Without `notices`, it leaves out the
  * expectations that write them. */
 int restore_inputs(struct restore_site *self, const json_t *begin, bool notices);

@@ -2,7 +2,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
-#include <ftw.h>
 #include <openssl/evp.h>
 #include <spawn.h>
 #include <stdlib.h>
@@ -11,6 +10,7 @@
 #include <unistd.h>
 
 #include "cli/common/http.h"
+#include "cli/common/temporary.h"
 #include "cli/lambda/bundle.h"
 #include "protocol/text/hex.h"
 
@@ -211,14 +211,6 @@ static int resolve(const struct cli_common *common, const char *folder, const ch
     return WIFEXITED(status) ? WEXITSTATUS(status) : CLI_ERROR;
 }
 
-static int remove_one(const char *path, const struct stat *facts, int type, struct FTW *where)
-{
-    (void)facts;
-    (void)type;
-    (void)where;
-    return remove(path);
-}
-
 /* Sets `*list` to NULL if the folder turns out to have no requirements. */
 static int add_resolved(const struct cli_common *common, const char *folder, const json_t *platform, json_t **list,
                         bool *lacks)
@@ -238,7 +230,7 @@ static int add_resolved(const struct cli_common *common, const char *folder, con
             json_decref(*list);
             *list = NULL;
         }
-        (void)nftw(path, remove_one, 8, FTW_DEPTH | FTW_PHYS);
+        temporary_remove_tree(path);
     }
     free(path);
     bytes_free(&output);

@@ -11,6 +11,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "cli/common/temporary.h"
 #include "core/base/clock.h"
 #include "protocol/text/bom.h"
 
@@ -24,18 +25,10 @@ struct input {
     size_t size;
 };
 
-static const char *scratch_folder(void)
-{
-    const char *folder = getenv("TMPDIR");
-    if (folder != NULL && folder[0] != '\0')
-        return folder;
-    return access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp";
-}
-
 bool scratch_failed(const struct cli_common *common)
 {
     const char *cause = strerror(errno);
-    cli_complain(common, "cannot use a temporary file in %s: %s; set TMPDIR to another folder", scratch_folder(),
+    cli_complain(common, "cannot use a temporary file in %s: %s; set TMPDIR to another folder", temporary_folder(),
                  cause);
     return false;
 }
@@ -43,7 +36,7 @@ bool scratch_failed(const struct cli_common *common)
 FILE *scratch_create(const struct cli_common *common)
 {
     struct bytes name = {0};
-    cli_must_status(bytes_printf(&name, "%s/sluice-XXXXXX", scratch_folder()));
+    cli_must_status(bytes_printf(&name, "%s/sluice-XXXXXX", temporary_folder()));
     const int fd = mkstemp((char *)cli_text(&name));
     if (fd < 0)
         (void)scratch_failed(common);

@@ -1,0 +1,255 @@
+#include "cli/backup/image/versions.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/backup/backup_chain.h"
+#include "cli/backup/backup_lambdas.h"
+#include "cli/backup/backup_site.h"
+#include "cli/backup/image/load.h"
+#include "cli/common/http.h"
+#include "cli/common/temporary.h"
+#include "protocol/map/takeover.h"
+
+#define SILENCE_SECONDS 600
+
+/* A copy of versions on its way from the temporary store into a file. */
+struct download {
+    const struct cli_common *common;
+    const json_t *map; /* the image's */
+    uint8_t id[BACKUP_ID_BYTES];
+    FILE *out;
+    struct backup_stream stream;
+    struct backup_lambdas lambdas;
+    struct backup_progress progress;
+    bool ended;
+};
+
+/* --- Selectors, which the temporary store lacks because its one node cannot match them all --- */
+
+static void copy_selector(json_t *to, const json_t *from)
+{
+    json_t *selector = json_object_get(from, "selector");
+    if (selector != NULL)
+        (void)json_object_set(to, "selector", selector);
+}
+
+static void add_selectors(json_t *content, const json_t *map)
+{
+    const json_t *pools = json_object_get(content, "pools"), *lambdas = json_object_get(content, "lambdas");
+    const json_t *graphs = json_object_get(content, "graphs");
+    for (size_t i = 0; i < json_array_size(pools); i++) {
+        json_t *pool = json_array_get(pools, i);
+        copy_selector(pool, backup_site_find(json_object_get(map, "pools"), "prefix", pool));
+    }
+    for (size_t i = 0; i < json_array_size(lambdas); i++) {
+        json_t *lambda = json_array_get(lambdas, i);
+        const json_t *original = backup_site_find(json_object_get(map, "lambdas"), "name", lambda);
+        json_auto_t *serving = json_loads(backup_text(original, "serving"), 0, NULL);
+        copy_selector(lambda, original);
+        copy_selector(json_object_get(lambda, "canary"), json_object_get(original, "canary"));
+        copy_selector(json_object_get(lambda, TAKEOVER_SERVING), serving);
+    }
+    for (size_t i = 0; i < json_array_size(graphs); i++) {
+        json_t *graph = json_array_get(graphs, i);
+        json_t *document = json_object_get(backup_site_find(json_object_get(map, "graphs"), "name", graph), "document");
+        if (document != NULL)
+            (void)json_object_set(graph, "document", document);
+    }
+}
+
+/* --- The copy --- */
+
+static bool write_block(struct download *self, const struct backup_block *block, const void *body, size_t size)
+{
+    const struct backup_block head = backup_block_make(block->kind, self->id, block->number, body, size, block->count);
+    self->ended = block->kind == BACKUP_END;
+    backup_progress_add(&self->progress, &head);
+    if (fwrite(&head, sizeof(head), 1, self->out) == 1 && fwrite(body, 1, size, self->out) == size &&
+        fflush(self->out) == 0)
+        return true;
+    cli_complain(self->common, "a temporary file cannot be written: %s", strerror(errno));
+    return false;
+}
+
+static bool take_block(void *arg, const struct backup_block *block, const uint8_t *body)
+{
+    struct download *self = arg;
+    char id[BACKUP_ID_TEXT_BYTES];
+    if (block->kind == BACKUP_LAMBDAS)
+        backup_lambdas_take(&self->lambdas, body, block->body_size, 0);
+    if (block->kind != BACKUP_BEGIN)
+        return write_block(self, block, body, block->body_size);
+    json_auto_t *begin = cli_must(json_loadb((const char *)body, block->body_size, 0, NULL));
+    backup_id_text(self->id, id);
+    (void)json_object_set_new(begin, "id", json_string(id));
+    add_selectors(json_object_get(begin, "content"), self->map);
+    backup_lambdas_start(&self->lambdas, begin);
+    char *text = cli_must(json_dumps(begin, JSON_COMPACT));
+    const bool good = write_block(self, block, text, strlen(text));
+    free(text);
+    return good;
+}
+
+static bool on_data(void *arg, const char *data, size_t size)
+{
+    struct download *self = arg;
+    return backup_stream_feed(&self->stream, self->common, data, size, take_block, self);
+}
+
+static int download(struct download *self, const char *path, const char *query)
+{
+    struct http_answer answer = {0};
+    struct http_request request = {
+        .method = "GET", .path = query, .silence_s = SILENCE_SECONDS, .sink = on_data, .arg = self};
+    self->out = fopen(path, "we");
+    if (self->out == NULL) {
+        cli_complain(self->common, "%s: %s", path, strerror(errno));
+        return CLI_ERROR;
+    }
+    const int code = http_call(self->common, &request, &answer);
+    backup_progress(&self->progress, true);
+    http_answer_free(&answer);
+    return fclose(self->out) == 0 && code == CLI_OK && self->ended ? CLI_OK : CLI_ERROR;
+}
+
+/* --- A restore that continues an earlier one --- */
+
+struct listing {
+    const struct cli_common *store;
+    const char *route;
+    json_t *page;
+    size_t next;
+    int code;
+};
+
+/* The next object, borrowed; NULL: the end, or a failure. */
+static const json_t *listing_next(struct listing *self)
+{
+    while (self->code == CLI_OK && self->next >= json_array_size(json_object_get(self->page, "objects"))) {
+        json_auto_t *previous = self->page;
+        const char *cursor = json_string_value(json_object_get(previous, "cursor"));
+        struct bytes path = {0};
+        self->page = NULL;
+        self->next = 0;
+        if (previous != NULL && cursor == NULL)
+            return NULL;
+        cli_must_status(bytes_printf(&path, "%s", self->route));
+        cli_query(&path, "cursor", cursor);
+        self->code = http_get_json(self->store, cli_text(&path), NULL, &self->page);
+        bytes_free(&path);
+    }
+    return json_array_get(json_object_get(self->page, "objects"), self->next++);
+}
+
+/* Versions are only added, so a key of an earlier run would stay although the images have lost it since. */
+static int check_earlier_run(const struct image_versions *self, uint64_t image_ns)
+{
+    struct listing target = {.store = self->common, .route = "/v1/objects?limit=10000"};
+    struct listing images = {.store = &self->scratch->store, .route = "/v1/objects?limit=10000&deleted=true"};
+    const json_t *own = NULL, *kept = NULL;
+    bool good = true;
+    while (good && (own = listing_next(&target)) != NULL) {
+        const char *key = backup_text(own, "key");
+        if (backup_time(own, "time_ns") > image_ns)
+            continue; /* it is no restored version, and the store decides about it */
+        while (strcmp(backup_text(kept, "key"), key) < 0 && (kept = listing_next(&images)) != NULL)
+            continue;
+        good = strcmp(backup_text(kept, "key"), key) == 0;
+    }
+    if (!good && images.code == CLI_OK)
+        cli_complain(self->common, "the store has \"%s\", which the backup lacks; restore into an empty store",
+                     backup_text(own, "key"));
+    json_decref(target.page);
+    json_decref(images.page);
+    return good ? target.code : CLI_ERROR;
+}
+
+/* --- The temporary store --- */
+
+/* A paused store runs no lambda, mirror or monitor of inputs, and removes no version. */
+static int fill_store(const struct cli_common *store, const struct image_chain *chain, size_t length)
+{
+    struct image_load load = {.store = store, .omit = "selectors", .progress.verb = "unpacked"};
+    int code = image_load_begin(&load, backup_text(chain->images[0].facts, "id"), &chain->images[length - 1].first);
+    if (load.mismatch != NULL)
+        cli_complain(store, "%s", load.mismatch);
+    if (code == CLI_OK)
+        code = image_load_chain(&load, chain, length);
+    if (code == CLI_OK)
+        code = image_load_end(&load, true);
+    image_load_free(&load);
+    return code;
+}
+
+/* Makes a copy as of the chain's first `length` images. `uploaded_ns` gets the time of its newest lambda. */
+static int copy_images(const struct image_versions *self, const struct image_chain *chain, size_t length, bool history,
+                       const char *path, uint64_t *uploaded_ns)
+{
+    const json_t *facts = chain->images[length - 1].facts;
+    struct download copy = {
+        .common = &self->scratch->store, .map = json_object_get(facts, "map"), .progress.verb = "copied"};
+    struct bytes query = {0};
+    memcpy(copy.id, chain->images[0].first.data + offsetof(struct backup_block, id), sizeof(copy.id));
+    cli_must_status(bytes_printf(&query, "/v1/backup?image=false&history=%s&lambdas=%s", history ? "true" : "false",
+                                 self->lambdas ? "true" : "false"));
+    cli_query(&query, "at", backup_text(facts, "at_ns"));
+    int code = scratch_start_store(self->scratch, self->common) ? fill_store(copy.common, chain, length) : CLI_ERROR;
+    const bool fits = code != CLI_OK || !self->objects || length < chain->length ||
+                      check_earlier_run(self, backup_time(facts, "at_ns")) == CLI_OK;
+    if (code == CLI_OK && fits)
+        code = download(&copy, path, cli_text(&query));
+    scratch_stop_store(self->scratch);
+    if (code != CLI_OK)
+        cli_complain(self->common,
+                     "the temporary store has failed. It needs twice the size of the backups in %s; set TMPDIR to use "
+                     "another folder",
+                     temporary_folder());
+    *uploaded_ns = copy.lambdas.newest_ns;
+    backup_lambdas_free(&copy.lambdas);
+    bytes_free(&copy.stream.pending);
+    bytes_free(&query);
+    return code == CLI_OK && fits ? CLI_OK : CLI_ERROR;
+}
+
+/* An image has only the pools that exist at its time. */
+static bool pools_differ(const struct image_versions *self, const json_t *earlier, const json_t *last)
+{
+    const json_t *before = json_object_get(json_object_get(earlier, "map"), "pools");
+    const json_t *after = json_object_get(json_object_get(last, "map"), "pools");
+    for (size_t i = 0; self->objects && i < json_array_size(before); i++) {
+        const json_t *pool = json_array_get(before, i), *later = backup_site_find(after, "prefix", pool);
+        if (strcmp(backup_text(pool, "state"), "live") == 0 &&
+            (!backup_pools_alike(pool, later) || strcmp(backup_text(later, "state"), "live") != 0))
+            cli_complain(self->common,
+                         "the pool \"%s\" was removed before the next backup, so its objects are left out; --at %s "
+                         "restores them",
+                         backup_text(pool, "prefix"), backup_text(earlier, "at"));
+    }
+    return !json_equal(before, after);
+}
+
+int image_versions_extract(struct image_versions *self, const struct image_chain *chain)
+{
+    const json_t *last = image_chain_last(chain);
+    const bool between = self->at != 0 && self->at < backup_time(last, "at_ns");
+    uint64_t uploaded_ns = 0;
+    self->copy = scratch_path(self->scratch, self->common, "versions.sluice");
+    if (self->copy == NULL)
+        return CLI_ERROR;
+    const int code = copy_images(self, chain, chain->length, self->objects || between, self->copy, &uploaded_ns);
+    if (code != CLI_OK || !between || chain->length == 1)
+        return code;
+    /* A lambda or a policy from after that time may be the mistake that is being undone. */
+    if (!pools_differ(self, chain->images[chain->length - 2].facts, last) && uploaded_ns <= self->at)
+        return CLI_OK;
+    self->earlier = scratch_path(self->scratch, self->common, "earlier.sluice");
+    return copy_images(self, chain, chain->length - 1, false, self->earlier, &uploaded_ns);
+}
+
+void image_versions_free(struct image_versions *self)
+{
+    free(self->copy);
+    free(self->earlier);
+}

@@ -1,0 +1,25 @@
+/* Gets versions out of images. No second reader knows their contents: a temporary store restores them, and makes a
+ * copy of versions. */
+#ifndef CLI_BACKUP_IMAGE_VERSIONS_H
+#define CLI_BACKUP_IMAGE_VERSIONS_H
+
+#include "cli/backup/image/chain.h"
+#include "cli/backup/image/scratch.h"
+
+/* Set the first members and zero the rest. */
+struct image_versions {
+    const struct cli_common *common;
+    struct scratch *scratch;
+    uint64_t at; /* the time to restore; 0: that of the last image */
+    bool objects, lambdas;
+
+    /* Files in the scratch folder, which have the ID of the chain's full image. */
+    char *copy;    /* as of the last image */
+    char *earlier; /* as of the one before, if lambdas or pools may have changed after `at`; else NULL */
+};
+
+/* Returns an exit code. */
+int image_versions_extract(struct image_versions *self, const struct image_chain *chain);
+void image_versions_free(struct image_versions *self);
+
+#endif
