@@ -7,6 +7,7 @@
 #include "core/shard/common/common__.h"
 #include "core/versions/rules/trimmed.h"
 #include "tests/check/check.h"
+#include "tests/sim/images/images.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/workloads/bulk.h"
 #include "tests/sim/workloads/cuts.h"
@@ -41,7 +42,13 @@ static void check_entry(struct sim_node *node, uint32_t group, struct versions *
         log->entries = realloc(log->entries, log->capacity * sizeof(*log->entries));
     }
     log->entries[log->count++] = chosen;
-    sim_model_take(versions, entry);
+    if (sim.images_run) {
+        log->entries[log->count - 1].entry = *entry;
+        if (entry->body != NULL)
+            buf_ref(entry->body);
+    }
+    if (!sim.restoring)
+        sim_model_take(versions, entry);
     if (entry->kind == ENTRY_MEMBERS) {
         struct entry_members body;
         if (!peer_members(entry, &body))
@@ -65,12 +72,18 @@ static void check_closed(struct sim_node *node, const struct replica *replica)
     log->closed_index = paxos->closed_index;
 }
 
+struct replica *sim_replica(const struct sim_node *node, uint32_t group)
+{
+    const bool is_discarded = group != MAP_GROUP && host_group_since(node->host, group) < sim.discarded;
+    return is_discarded ? NULL : host__replica(node->host, group);
+}
+
 void sim_check_node(struct sim_node *node)
 {
     sim_delivered_look(node, false);
     sim.looking = true;
     for (uint32_t group = 0; group <= sim.group_count; group++) {
-        struct replica *replica = host__replica(node->host, group);
+        struct replica *replica = sim_replica(node, group);
         if (replica == NULL)
             continue;
         uint64_t applied = versions_applied(replica->versions, NULL);
@@ -80,7 +93,8 @@ void sim_check_node(struct sim_node *node)
             struct entry entry;
             enum sluice_status status = versions_entry(replica->versions, index, &entry);
             /* A snapshot leaves out what carries no version; only what was chosen before can be in it. */
-            if (status == SLUICE_GONE && (sim.behind_max != 0 || sim.retains) && index <= sim.logs[group].count)
+            if (status == SLUICE_GONE && (sim.behind_max != 0 || sim.retains || sim.is_target) &&
+                index <= sim.logs[group].count)
                 continue;
             if (status != SLUICE_OK)
                 sim_fail("node %u has lost revision %llu of group %u: %s", node->id, (unsigned long long)index, group,
@@ -88,6 +102,8 @@ void sim_check_node(struct sim_node *node)
             check_entry(node, group, replica->versions, &entry);
             buf_unref(entry.body);
         }
+        if (node->checked[group] == 0 && applied > 0 && sim.discarded != 0 && group != MAP_GROUP)
+            sim_reference_check(replica);
         node->checked[group] = applied;
         check_closed(node, replica);
         uint64_t closed = replica__closed_time(replica);
@@ -120,7 +136,7 @@ void sim_check_leases(void)
         uint32_t holder = 0;
         for (uint32_t id = 1; id <= sim.node_count; id++) {
             const struct sim_node *node = &sim.nodes[id];
-            const struct replica *replica = node->up ? host__replica(node->host, group) : NULL;
+            const struct replica *replica = node->up ? sim_replica(node, group) : NULL;
             if (replica == NULL || sim.now < node->paused_until ||
                 !paxos_lease_valid(&replica->paxos, sim_monotonic(node)))
                 continue;

@@ -1,6 +1,7 @@
 /* The simulator's command line: one seed, or many.
  *
- * sim [--seed N] [--seeds COUNT | --minutes M] [--steps EVENTS | --zones NODES | --healing | --balance] [--verbose] */
+ * sim [--seed N] [--seeds COUNT | --minutes M] [--steps EVENTS | --zones NODES | --healing | --balance | --images]
+ *     [--verbose] */
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
@@ -8,6 +9,7 @@
 #include <time.h>
 
 #include "core/base/audit.h"
+#include "tests/sim/images/images.h"
 #include "tests/sim/lambda/lambdas.h"
 #include "tests/sim/operations/balance.h"
 #include "tests/sim/operations/healing.h"
@@ -55,17 +57,23 @@ static void aborted(int number)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"seed", required_argument, NULL, 's'},    {"seeds", required_argument, NULL, 'n'},
-        {"minutes", required_argument, NULL, 'm'}, {"steps", required_argument, NULL, 't'},
-        {"verbose", no_argument, NULL, 'v'},       {"zones", required_argument, NULL, 'z'},
-        {"healing", no_argument, NULL, 'h'},       {"balance", no_argument, NULL, 'b'},
-        {"dispatch", no_argument, NULL, 'p'},      {"delivery", no_argument, NULL, 'y'},
-        {"slow-disks", no_argument, NULL, 'd'},    {0}};
+    static const struct option options[] = {{"seed", required_argument, NULL, 's'},
+                                            {"seeds", required_argument, NULL, 'n'},
+                                            {"minutes", required_argument, NULL, 'm'},
+                                            {"steps", required_argument, NULL, 't'},
+                                            {"verbose", no_argument, NULL, 'v'},
+                                            {"zones", required_argument, NULL, 'z'},
+                                            {"healing", no_argument, NULL, 'h'},
+                                            {"balance", no_argument, NULL, 'b'},
+                                            {"dispatch", no_argument, NULL, 'p'},
+                                            {"delivery", no_argument, NULL, 'y'},
+                                            {"slow-disks", no_argument, NULL, 'd'},
+                                            {"images", no_argument, NULL, 'i'},
+                                            {0}};
     uint64_t seed = 1, seeds = 1, steps = 20000, done = 0, zoned_nodes = 0;
     double minutes = 0, begin = seconds();
     struct sim_totals totals = {0};
-    bool healing = false, balance = false, slow_disks = false;
+    bool healing = false, balance = false, slow_disks = false, images = false;
     int option;
     audit_enabled = true;
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -85,6 +93,8 @@ int main(int argc, char **argv)
             balance = true;
         else if (option == 'd')
             slow_disks = true;
+        else if (option == 'i')
+            images = true;
         else if (option == 'p')
             sim_delivers = sim_dispatches = true;
         else if (option == 'y')
@@ -111,6 +121,8 @@ int main(int argc, char **argv)
             sim_balance_run(seed + done);
         else if (slow_disks)
             sim_slow_disks_run(seed + done);
+        else if (images)
+            sim_images_run(seed + done, steps);
         else if (zoned_nodes != 0)
             sim_zones_run(seed + done);
         else

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "tests/sim/images/images.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/upgrade.h"
 #include "tests/sim/workloads/expiry.h"
@@ -37,33 +38,62 @@ static void take(const char *text)
         sim_fail("the simulator's map is none: %s", error);
 }
 
-/* As a fresh cluster's: nobody has registered yet. The processes that begin a volatile pool are known. */
-void sim_map_make(void)
+/* Adds the nodes and shards, as a fresh cluster has them: nobody has registered yet. The processes that begin a
+ * volatile pool are known. */
+static void found(struct map map)
 {
     struct map_node nodes[SIM_NODES_MAX] = {0};
     struct map_shard shards[SIM_GROUPS_MAX];
-    uint32_t numbers[SIM_GROUPS_MAX];
-    char root[] = "", codec[] = "sim";
     for (uint32_t i = 0; i < sim.node_count; i++)
         nodes[i] = (struct map_node){.id = (uint16_t)(i + 1), .level_min = 1, .incarnation = sim.memory_only ? 1 : 0};
     for (uint32_t i = 0; i < sim.group_count; i++) {
-        numbers[i] = i + 1;
         fill_shard(&shards[i], i + 1);
         sim.placement[i + 1].founders = sim.placement[i + 1].members = shards[i].founders;
     }
-    struct map_pool pool = {.prefix = root,
-                            .kind = sim.memory_only ? MAP_POOL_VOLATILE : MAP_POOL_PERSISTENT,
-                            .state = MAP_POOL_LIVE,
-                            .replicas = sim.replica_count,
-                            .retention_count = sim.retain_count,
-                            .retention_age_ns = sim.retain_age_ns,
-                            .retention_bytes = sim.retain_bytes,
-                            .ttl_ns =
-                                sim.retains ? 0 : sim.retain_age_ns, /* under clock steps, which must expire nothing */
-                            .shards = numbers,
-                            .shard_count = sim.group_count,
-                            .lateness_ns = sim_sensors_begin(),
-                            .delta_lambda = codec};
+    memcpy(map.cluster, (const uint8_t[sizeof(map.cluster)])SIM_CLUSTER, sizeof(map.cluster));
+    map.next_shard = sim.group_count + 1;
+    map.nodes = nodes;
+    map.node_count = sim.node_count;
+    map.shards = shards;
+    map.shard_count = sim.group_count;
+    sim_upgrade_found(&map);
+    sim.map_first = map_format(&map);
+    if (sim.map_first == NULL)
+        sim_fail("no memory");
+    take(sim.map_first);
+    sim.placement[MAP_GROUP].founders = sim.placement[MAP_GROUP].members = (UINT64_C(2) << sim.node_count) - 2;
+}
+
+static struct map_pool root_pool(void)
+{
+    static uint32_t numbers[SIM_GROUPS_MAX];
+    static char root[] = "";
+    for (uint32_t i = 0; i < sim.group_count; i++)
+        numbers[i] = i + 1;
+    return (struct map_pool){.prefix = root,
+                             .kind = sim.memory_only ? MAP_POOL_VOLATILE : MAP_POOL_PERSISTENT,
+                             .state = MAP_POOL_LIVE,
+                             .replicas = sim.replica_count,
+                             .shards = numbers,
+                             .shard_count = sim.group_count};
+}
+
+void sim_map_make_empty(void)
+{
+    struct map_pool pool = root_pool();
+    found((struct map){.pools = &pool, .pool_count = 1});
+}
+
+void sim_map_make(void)
+{
+    char codec[] = "sim";
+    struct map_pool pool = root_pool();
+    pool.retention_count = sim.retain_count;
+    pool.retention_age_ns = sim.retain_age_ns;
+    pool.retention_bytes = sim.retain_bytes;
+    pool.ttl_ns = sim.retains ? 0 : sim.retain_age_ns; /* under clock steps, which must expire nothing */
+    pool.lateness_ns = sim_sensors_begin();
+    pool.delta_lambda = codec;
     if (sim_labelled())
         strcpy(pool.selector, SIM_SELECTOR);
     struct map_pool pools[2] = {pool};
@@ -73,24 +103,12 @@ void sim_map_make(void)
     pools[0].shard_count -= second;
     char hold_name[] = "hold";
     struct map_hold hold = {.name = hold_name, .time = sim.hold_time, .since = 1, .live = true};
-    struct map map = {.cluster = SIM_CLUSTER,
-                      .holds = &hold,
-                      .hold_count = sim.hold_time != 0,
-                      .quotas = &sim_quota,
-                      .quota_count = sim_has_quota(),
-                      .next_shard = sim.group_count + 1,
-                      .nodes = nodes,
-                      .node_count = sim.node_count,
-                      .pools = pools,
-                      .pool_count = 1 + second,
-                      .shards = shards,
-                      .shard_count = sim.group_count};
-    sim_upgrade_found(&map);
-    sim.map_first = map_format(&map);
-    if (sim.map_first == NULL)
-        sim_fail("no memory");
-    take(sim.map_first);
-    sim.placement[MAP_GROUP].founders = sim.placement[MAP_GROUP].members = (UINT64_C(2) << sim.node_count) - 2;
+    found((struct map){.holds = &hold,
+                       .hold_count = sim.hold_time != 0,
+                       .quotas = &sim_quota,
+                       .quota_count = sim_has_quota(),
+                       .pools = pools,
+                       .pool_count = 1 + second});
 }
 
 char *sim_map_bootstrap(void)
@@ -120,12 +138,15 @@ bool sim_moving(uint32_t group)
  * in it. */
 static void adopt(const struct sim_node *node, const struct map *map, const char *text)
 {
-    uint64_t moved[SIM_GROUPS_MAX + 1];
+    uint64_t moved[SIM_GROUPS_MAX + 1] = {0};
     for (uint32_t group = 0; group <= sim.group_count; group++)
         moved[group] = sim_shard(group)->moving;
     sim_say("node %u shows map %llu", node->id, (unsigned long long)map->epoch);
-    sim_check_designation(sim.map, map);
+    if (!sim.restoring)
+        sim_check_designation(sim.map, map);
     take(text);
+    if (sim.restoring)
+        sim_restore_follow();
     sim.totals.maps++;
     for (uint32_t group = 0; group <= sim.group_count; group++) {
         const struct map_shard *shard = sim_shard(group);

@@ -159,6 +159,11 @@ static void env_map_came(void *arg, const struct map *map)
     sim_map_tell(arg);
 }
 
+static const char *env_logged_map(void *arg)
+{
+    return participant_logged_map(((const struct sim_node *)arg)->participant);
+}
+
 static void open_participant(struct sim_node *node)
 {
     struct participant_options options = {
@@ -331,6 +336,8 @@ void sim_node_start(struct sim_node *node)
         .release_ahead = sim_release_ahead,
         .owns = env_owns,
         .map_apply = env_map_apply,
+        .logged_map = env_logged_map,
+        .versions = env_versions,
         .code = sim_code,
         .control = env_control,
         .role = env_role,

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/versions/dedup/dedup.h"
+#include "tests/sim/images/images.h"
 #include "tests/sim/lambda/lambdas.h"
 #include "tests/sim/platform/clocks.h"
 #include "tests/sim/sim.h"
@@ -81,7 +82,7 @@ static void draw(void)
     /* The store's own facts, of members and of snapshots, can't be made again from entries alone. */
     sim.keep_versions = sim.keep_versions || ((sim.faults.members != 0 || sim.faults.lie != 0) && !sim.memory_only);
     /* Of the seed alone, so that other runs are what they were. */
-    if (sim.seed % 5 == 2) {
+    if (sim.seed % 5 == 2 || (sim.images_run && sim.seed % 5 == 4)) {
         uint64_t kind = sim.seed / 5 % 4;
         sim.retains = true;
         sim.retain_count = kind == 0 || kind == 3 ? 2 + (uint32_t)(sim.seed / 20 % 4) : 0;
@@ -114,6 +115,10 @@ static void draw(void)
     sim.faults.overtake = maybe(500000);
     sim_clocks_draw();
     sim_delivered_draw();
+}
+
+static void draw_nodes(void)
+{
     for (uint32_t id = 1; id <= sim.node_count; id++) {
         struct sim_node *node = &sim.nodes[id];
         node->id = id;
@@ -179,7 +184,7 @@ bool sim_crash(struct sim_node *node)
 {
     node->crash_point = SIM_CRASH_NOW;
     if (sim.healing || sim.healing_run || sim.slow_disks_run ||
-        !sim_may_crash()) /* those runs time their own outages */
+        (!sim_may_crash() && !sim_restore_depends_on(node))) /* those runs time their own outages */
         return false;
     sim_node_crash(node);
     /* At once, as a supervisor would, or after a while: what the former process had granted may run still. */
@@ -238,7 +243,7 @@ static void fault_tick(struct sim_event *event)
             sim.totals.jumps++;
         }
     }
-    if (sim_fault(sim.faults.members))
+    if (sim_fault(sim.faults.members) && !sim.restoring)
         sim_operate();
     sim_wires_tick();
     sim_direct_tick();
@@ -314,7 +319,7 @@ static void freeze(struct sim_event *event)
     sim_after(leader != 0 ? 3 * FREEZE_NS / 2 : FREEZE_NS / 4, freeze, NULL);
 }
 
-static void run_in_peace(uint64_t span)
+void sim_run_for(uint64_t span)
 {
     uint64_t until = sim.now + span, most = sim.events_run + HEAL_EVENTS_MAX;
     while (sim.now < until && sim_run_one())
@@ -352,7 +357,7 @@ static void outwait_keys(void)
     sim_say("clients wait for idempotency keys to expire");
     sim.quiet_until = sim.now + NS_PER_S * 60 * KEY_EXPIRY_MINUTES;
     for (uint64_t until = sim.quiet_until + HEAL_NS; sim.now < until;)
-        run_in_peace(HEAL_NS);
+        sim_run_for(HEAL_NS);
 }
 
 /* Idempotency records and empty tables alone can fill the tiny volatile budgets. Lambdas could not finish then, and
@@ -364,7 +369,15 @@ static void raise_volatile_budgets(void)
             sim.nodes[id].host->options.volatile_bytes_max += (UINT64_C(64) << 10) * sim.group_count;
 }
 
-void sim_run_seed(uint64_t seed, uint64_t steps)
+void sim_swarm_nodes(void)
+{
+    draw_nodes();
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        sim_node_start(&sim.nodes[id]);
+    sim_after(FAULT_TICK_NS, fault_tick, NULL);
+}
+
+void sim_swarm_begin(uint64_t seed, uint64_t steps)
 {
     memset(&sim.random, 0, sizeof(sim.random));
     random_seed(&sim.random, seed);
@@ -372,9 +385,7 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     sim.steps = steps;
     draw();
     sim_map_make();
-    for (uint32_t id = 1; id <= sim.node_count; id++)
-        sim_node_start(&sim.nodes[id]);
-    sim_after(FAULT_TICK_NS, fault_tick, NULL);
+    sim_swarm_nodes();
     if (seed % 8 == 3 && sim.node_count > 1 && !sim.memory_only)
         sim_after(HUSH_NS / 2, hush, NULL);
     if (seed % 32 == 7 && sim.node_count > 1 && !sim.memory_only)
@@ -387,10 +398,17 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     sim_frames_start();
     sim_bulk_start();
     sim_pipeline_start();
-    while (sim.events_run < steps && sim_run_one())
+}
+
+void sim_swarm_faults(uint64_t events)
+{
+    for (const uint64_t until = sim.events_run + events; sim.events_run < until && sim_run_one();)
         if ((sim.events_run & 63) == 0)
             sim_check_leases();
-    /* Faults stop; everything must come to rest in agreement. */
+}
+
+void sim_swarm_heal(void)
+{
     sim.healing = true;
     heal_links();
     sim.quiet_until = 0;
@@ -405,12 +423,17 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     for (uint32_t id = 1; id <= sim.node_count; id++)
         if (!sim.nodes[id].up)
             sim_start(&sim.nodes[id]);
-    if (sim.lambdas || sim.hold_time != 0 || seed % 4 == 0)
+    if (sim.lambdas || sim.hold_time != 0 || sim.seed % 4 == 0)
         raise_volatile_budgets();
+}
+
+void sim_swarm_end(void)
+{
+    const uint64_t span = sim.images_run ? HEAL_NS / 20 : HEAL_NS;
     uint64_t before = sim.totals.acknowledged;
     /* Where each value is a large one and messages pass each other, a full window takes its time. */
-    for (int i = 0; i < HEAL_TIMES && sim.totals.acknowledged == before; i++)
-        run_in_peace(HEAL_NS);
+    for (uint64_t spent = 0; spent < HEAL_TIMES * HEAL_NS && sim.totals.acknowledged == before; spent += span)
+        sim_run_for(span);
     if (sim.totals.acknowledged == before)
         outwait_keys();
     if (sim.totals.acknowledged == before)
@@ -424,22 +447,30 @@ void sim_run_seed(uint64_t seed, uint64_t steps)
     sim.ending = true;
     if (sim.lambdas) /* the clients may have filled the new room too */
         raise_volatile_budgets();
-    run_in_peace(2 * NS_PER_S);
+    sim_run_for(2 * NS_PER_S);
     /* Runs in random order conflict on their counter, so a backlog can take over a minute. */
     for (uint32_t more = 0; more < 60 && !sim_check_lambdas(false); more++)
-        run_in_peace(2 * NS_PER_S);
+        sim_run_for(2 * NS_PER_S);
     (void)sim_check_lambdas(true);
     sim_expiry_check_end();
     for (uint32_t more = 0; more < 200 && !sim_quota_agrees(false); more++)
-        run_in_peace(100 * NS_PER_MS);
+        sim_run_for(100 * NS_PER_MS);
     (void)sim_quota_agrees(true);
     for (uint32_t more = 0; more < 200 && !sim_at_rest(); more++)
-        run_in_peace(100 * NS_PER_MS);
+        sim_run_for(100 * NS_PER_MS);
     if (sim.lambdas)
         sim_check_causes();
 }
 
-void sim_clear(void)
+void sim_run_seed(uint64_t seed, uint64_t steps)
+{
+    sim_swarm_begin(seed, steps);
+    sim_swarm_faults(steps);
+    sim_swarm_heal();
+    sim_swarm_end();
+}
+
+void sim_cluster_free(void)
 {
     sim_users_free();
     for (uint32_t id = 1; id <= SIM_NODES_MAX; id++)
@@ -451,9 +482,15 @@ void sim_clear(void)
     sim_direct_free();
     sim_world_free();
     sim_map_free();
-    sim_model_free();
     sim_delivered_free();
     sim_past_free();
+}
+
+void sim_clear(void)
+{
+    sim_cluster_free();
+    sim_model_free();
+    free(sim.history);
     free(sim.sights);
     bool verbose = sim.verbose;
     memset(&sim, 0, sizeof(sim));

@@ -171,6 +171,7 @@ struct sim_log {
         uint64_t time;
         uint32_t crc;
         uint16_t kind;
+        struct entry entry; /* in a run of --images; else zero */
     } * entries;
     size_t count, capacity;
     uint64_t closed_time, closed_index;
@@ -207,15 +208,19 @@ struct sim_client {
 
 /* What a run did, to be said in one line. */
 #define SIM_TOTALS(x)                                                                                                  \
-    x(operations, "operations") x(delivered, "early responses") x(delivered_lost, "of them lost") x(                   \
-        expired, "objects expired") x(purged, "purges") x(acknowledged, "acknowledged writes") x(reads, "reads")       \
-        x(unknown, "unknown outcomes") x(batches, "batches") x(cuts, "cuts") x(cuts_again, "keys of cuts read again")  \
-            x(ranged, "versions of ranges") x(restores, "backups brought back") x(sights, "reads by object time") x(   \
-                fixed, "fixed ones") x(late, "late versions") x(events, "events watched") x(resumed,                   \
-                                                                                            "watches resumed")         \
-                x(repeated, "writes repeated by key") x(coded, "patches applied by users' code") x(                    \
-                    effects, "requests of lambdas") x(effects_again, "that failed") x(cursors, "cursors moved")        \
-                    x(outboxes, "outboxes taken over") x(conflicts, "conflicts over state") x(elections, "elections")  \
+    x(operations, "operations") x(images, "images") x(images_resumed, "images resumed") x(                             \
+        images_restored, "chains restored") x(restores_begun, "restores begun") x(reads_compared, "reads compared")    \
+        x(delivered, "early responses") x(delivered_lost, "of them lost") x(expired, "objects expired") x(             \
+            purged, "purges") x(acknowledged, "acknowledged writes") x(reads, "reads") x(unknown, "unknown outcomes")  \
+            x(batches, "batches") x(cuts, "cuts") x(cuts_again, "keys of cuts read again") x(                          \
+                ranged, "versions of ranges") x(restores, "backups brought back") x(sights, "reads by object time")    \
+                x(fixed, "fixed ones") x(late, "late versions") x(events, "events watched") x(                         \
+                    resumed, "watches resumed") x(repeated,                                                            \
+                                                  "writes repeated by key") x(coded, "patches applied by users' code") \
+                    x(effects, "requests of lambdas") x(effects_again, "that failed") x(cursors, "cursors moved") x(   \
+                        outboxes,                                                                                      \
+                        "outboxes taken over") x(conflicts,                                                            \
+                                                 "conflicts over state") x(elections, "elections")                     \
                         x(transfers, "transfers") x(placements, "placements") x(maps, "maps") x(                       \
                             wiped, "nodes made empty") x(relabelled, "nodes relabelled")                               \
                             x(computing, "compute nodes") x(staged, "staged writes") x(references, "references")       \
@@ -310,6 +315,10 @@ struct sim {
     bool verbose;
     bool slow_disks_run;  /* see slow_disks.c */
     bool healing_run;     /* see healing.c */
+    bool images_run;      /* see images/images.c */
+    bool is_target;       /* the cluster has taken the original's place, for a restore */
+    bool restoring;       /* and is not open to clients yet */
+    uint64_t discarded;   /* epoch of the latest map in which that restore has discarded the shards; 0: none */
     uint32_t zoned_nodes; /* of a run of zones.c; else 0 */
 };
 
@@ -328,11 +337,22 @@ uint64_t sim_monotonic(const struct sim_node *node);
 uint64_t sim_realtime(const struct sim_node *node);
 /* True when the run goes on with that chance; no faults while healing. */
 bool sim_fault(uint32_t per_million);
+void sim_log_free(struct sim_log *log);
 void sim_world_free(void);
 void sim_free_event(struct sim_event *event);
 
 /* run.c */
 void sim_run_seed(uint64_t seed, uint64_t steps);
+/* Its steps. `begin` draws the run and starts everything, `heal` stops the faults, `end` brings all to rest. */
+void sim_swarm_begin(uint64_t seed, uint64_t steps);
+void sim_swarm_faults(uint64_t events);
+void sim_swarm_heal(void);
+void sim_swarm_end(void);
+void sim_run_for(uint64_t span_ns);
+/* Starts the nodes of a new cluster, and their faults. */
+void sim_swarm_nodes(void);
+/* Frees the nodes, the clients, the logs and all events. sim_clear also frees the models, and resets `sim`. */
+void sim_cluster_free(void);
 void sim_clear(void);
 /* Starts it, or asks first that it is taken in. */
 void sim_start(struct sim_node *node);
@@ -450,6 +470,8 @@ void sim_store_scrub(uint32_t group);
 
 /* map.c */
 void sim_map_make(void);
+/* The first map of a cluster that has only a root pool without options. */
+void sim_map_make_empty(void);
 void sim_map_free(void);
 /* The first change of a fresh cluster; heap. */
 char *sim_map_bootstrap(void);
@@ -492,6 +514,8 @@ void sim_check_past(void);
 void sim_past_free(void);
 
 /* check.c */
+/* NULL: the node has none, or one of a shard that a restore has discarded. */
+struct replica *sim_replica(const struct sim_node *node, uint32_t group);
 void sim_check_node(struct sim_node *node);
 void sim_check_leases(void);
 void sim_check_history(void);

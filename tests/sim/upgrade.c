@@ -16,7 +16,7 @@ static uint32_t first_level(void)
 {
     const uint64_t share = sim.seed % 13;
     /* A volatile run's first map names the processes, so only a lower level makes them register their addresses. */
-    return share < 2 ? 1 : share < 8 || sim.memory_only ? MAP_LEVEL - 1U : MAP_LEVEL;
+    return share < 2 && !sim.is_target ? 1 : share < 8 || sim.memory_only ? MAP_LEVEL - 1U : MAP_LEVEL;
 }
 
 void sim_upgrade_found(struct map *map)
@@ -29,7 +29,7 @@ void sim_upgrade_found(struct map *map)
     if (map->level == 1)
         return;
     map->heals_by_default = map->balancing = true;
-    map->history = (struct map_history){.id = 1, .cause = MAP_HISTORY_FOUNDED};
+    map->history = (struct map_history){.id = sim.is_target ? 2 : 1, .cause = MAP_HISTORY_FOUNDED};
 }
 
 /* An old leader logs this command instead of the switch that starts the order of event times. */

@@ -23,6 +23,9 @@ void sim_fail(const char *format, ...)
                 sim_is_balance_run() ? "balance" : "healing");
     else if (sim.slow_disks_run)
         fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--slow-disks\n", (unsigned long long)sim.seed);
+    else if (sim.images_run)
+        fprintf(stderr, "\nTo see it again: make sim SEED=%llu STEPS=%llu ARGS=--images\n",
+                (unsigned long long)sim.seed, (unsigned long long)sim.steps);
     else if (sim.zoned_nodes != 0)
         fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--zones=%u\n", (unsigned long long)sim.seed,
                 sim.zoned_nodes);
@@ -128,12 +131,19 @@ void sim_free_event(struct sim_event *event)
     free(event);
 }
 
+void sim_log_free(struct sim_log *log)
+{
+    for (size_t i = 0; i < log->count; i++)
+        buf_unref(log->entries[i].entry.body);
+    free(log->entries);
+    *log = (struct sim_log){0};
+}
+
 void sim_world_free(void)
 {
     for (size_t i = 0; i < sim.queue_count; i++)
         sim_free_event(sim.queue[i]);
     free(sim.queue);
     for (uint32_t i = 0; i <= SIM_GROUPS_MAX; i++)
-        free(sim.logs[i].entries);
-    free(sim.history);
+        sim_log_free(&sim.logs[i]);
 }

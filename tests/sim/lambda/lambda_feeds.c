@@ -145,13 +145,20 @@ void sim_lambda_role(struct sim_node *node, uint32_t group, bool leading)
     }
 }
 
+/* This lambda is not in the map, so it must be told when a restore has brought it back. */
+static bool is_in_service(const struct sim_node *node)
+{
+    const struct map *map = participant_map(node->participant);
+    return !sim.is_target || (map != NULL && map->image.resumed_ns != 0);
+}
+
 void sim_lambda_round(struct sim_node *node)
 {
     struct sim_lambda *self = node->lambda;
     if (!sim.lambdas || self == NULL || self->slot.current == NULL)
         return;
     for (struct sim_feed *feed = self->feeds + RUN_STREAMS - 1; feed > self->feeds; feed--) { /* backfills first */
-        if (feed->leads && feed->sink == NULL && sim_has_stream(feed->stream))
+        if (feed->leads && feed->sink == NULL && sim_has_stream(feed->stream) && is_in_service(node))
             feed_start(node, feed);
         if (feed->source != NULL && sim_stream_backfills(feed->stream))
             end_backfill(feed);

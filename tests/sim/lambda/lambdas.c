@@ -318,8 +318,6 @@ void sim_lambda_poke(struct sim_node *node, uint64_t delay_ns)
 
 void sim_lambda_start(struct sim_node *node)
 {
-    const char *nodes[] = {"tcp:node:1", "tcp:node:2", "tcp:node:3", "tcp:node:4", "tcp:node:5"};
-    const struct sluice_options options = {.size = sizeof(options), .nodes = nodes, .node_count = sim.node_count};
     if (!sim.lambdas)
         return;
     if (node->lambda == NULL)
@@ -348,12 +346,8 @@ void sim_lambda_start(struct sim_node *node)
     for (uint32_t stream = 1; stream < RUN_STREAMS; stream++)
         self->feeds[stream] = (struct sim_feed){.node = node, .stream = stream, .leads = self->feeds[stream].leads};
     self->user.id = 100 + node->id;
-    self->user.wake_at = 0;
-    sim.user = &self->user;
-    if (sluice_open(&options, &self->user.client) != SLUICE_OK)
-        sim_fail("no memory");
+    sim_user_open(&self->user);
     sluice__set_in_node(self->user.client);
-    sim.user = NULL;
     sim_user_turn(&self->user);
 }
 
@@ -366,11 +360,7 @@ void sim_lambda_stop(struct sim_node *node)
         return;
     for (uint32_t stream = 1; stream < RUN_STREAMS; stream++)
         sim_feed_stop(&self->feeds[stream]);
-    struct sluice_client *client = self->user.client;
-    self->user.client = NULL;
-    sim.user = &self->user;
-    sluice_close(client);
-    sim.user = NULL;
+    sim_user_close(&self->user);
     sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_CLOSING});
     while (self->workers != NULL)
         worker_end(self->workers);

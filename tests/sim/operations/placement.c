@@ -157,7 +157,7 @@ bool sim_may_lie(const struct sim_node *node)
 {
     if (sim_rollback_unnoticed())
         return false; /* those who know of it must not forget */
-    if (sim.map->epoch == 0)
+    if (sim.map->epoch == 0 || sim.restoring)
         return false; /* what a quorum has never had, it can't mend */
     for (uint32_t group = 0; group <= sim.group_count; group++) {
         uint64_t members = sim.placement[group].members, sound = 0;

@@ -114,10 +114,15 @@ void sim_clocks_draw(void)
     sim_after(TICK_NS, tick, NULL)->c = 0;
 }
 
-static void run_for(uint64_t span)
+void sim_clocks_replace(void)
 {
-    for (uint64_t until = sim.now + span; sim.now < until && sim_run_one();) {
-    }
+    clocks = (typeof(clocks)){.stepping = clocks.stepping, .random = clocks.random};
+}
+
+void sim_clocks_resume(void)
+{
+    if (clocks.stepping)
+        sim_after(TICK_NS, tick, NULL);
 }
 
 /* Asks the group's leader to close `*time`, which becomes that leader's present if it is 0. */
@@ -153,10 +158,10 @@ void sim_clocks_check_end(void)
     if (!clocks.stepping)
         return;
     for (uint32_t group = 1; group <= sim.group_count; group++)
-        for (uint64_t time = 0, until = sim.now + PATIENCE_NS; !closes(group, &time); run_for(5 * TICK_NS))
+        for (uint64_t time = 0, until = sim.now + PATIENCE_NS; !closes(group, &time); sim_run_for(5 * TICK_NS))
             if (sim.now > until)
                 sim_fail("clocks: group %u cannot answer a read at the current time", group);
-    for (uint64_t until = sim.now + PATIENCE_NS; !verdicts_right(); run_for(5 * TICK_NS))
+    for (uint64_t until = sim.now + PATIENCE_NS; !verdicts_right(); sim_run_for(5 * TICK_NS))
         if (sim.now > until)
             sim_fail("clocks: the wrong node is blamed, or node %u still leads with its wrong clock", clocks.victim);
 }

@@ -2,8 +2,7 @@
  * on from; until it is erased. Linked in front of what closes and erases versions. */
 #include <stdlib.h>
 
-#include "core/cluster/cluster.h"
-#include "core/shard/replication/replication__.h"
+#include "tests/sim/platform/replay.h"
 #include "tests/sim/sim.h"
 
 void __real_versions_destroy(struct versions *self);
@@ -47,7 +46,7 @@ struct versions *sim_store_open(struct sim_node *node, uint32_t group, uint64_t 
 static struct sim_kept *find(const struct versions *versions, uint32_t *group, bool *up)
 {
     for (uint32_t id = 1; id <= sim.node_count; id++)
-        for (*group = 0; *group <= sim.group_count; ++*group)
+        for (*group = 0; *group <= SIM_GROUPS_MAX; ++*group)
             if (sim.nodes[id].store[*group].open == versions) {
                 *up = sim.nodes[id].up;
                 return &sim.nodes[id].store[*group];
@@ -110,8 +109,10 @@ bool __wrap_store_erasing(struct store *store)
 bool __wrap_store_next_group(const struct store *store, uint32_t from, uint32_t *group)
 {
     const struct sim_node *node = node_of(store);
-    for (*group = from; *group <= sim.group_count; ++*group)
-        if (node->store[*group].closed != NULL && versions_applied(node->store[*group].closed, NULL) > 0)
+    for (*group = from; *group <= SIM_GROUPS_MAX; ++*group)
+        /* An unfinished load has applied nothing. */
+        if (node->store[*group].closed != NULL &&
+            (versions_applied(node->store[*group].closed, NULL) > 0 || sim.is_target))
             return true;
     return false;
 }
@@ -121,39 +122,18 @@ void __wrap_store_flush(struct store *store)
     (void)store;
 }
 
-/* The real machines fill it, so that the facts beside the versions are the real ones. */
 static struct versions *up_to(struct versions *whole, uint32_t group, uint64_t revision)
 {
-    const struct versions_options options = {.group = group, .epoch = 1};
-    struct versions *versions = NULL;
-    struct machine *machine = NULL;
-    struct cluster *cluster = NULL;
-    struct paxos_members members = {.voters = sim.placement[group].founders};
-    uint64_t members_map = 0;
-    enum sluice_status status = versions_create(&options, &versions);
-    if (status == SLUICE_OK)
-        status = group == MAP_GROUP ? cluster_create(versions, &cluster) : machine_create(versions, &machine);
-    for (uint64_t index = 1; index <= revision && status == SLUICE_OK; index++) {
-        struct machine_outcome outcome;
+    struct sim_replay replay;
+    sim_replay_init(&replay, group);
+    for (uint64_t index = 1; index <= revision; index++) {
         struct entry entry;
-        char *reply = NULL;
-        status = versions_entry(whole, index, &entry);
-        if (status == SLUICE_OK && entry.kind == ENTRY_MEMBERS)
-            status = replica__members_apply(versions, &members, &members_map, &entry);
-        else if (status == SLUICE_OK && group == MAP_GROUP)
-            status = cluster_apply(cluster, &entry, versions, &outcome, &reply);
-        else if (status == SLUICE_OK)
-            status = machine_apply(machine, &entry, &outcome);
-        free(reply);
+        if (versions_entry(whole, index, &entry) != SLUICE_OK)
+            sim_fail("revision %llu of group %u cannot be read again", (unsigned long long)index, group);
+        sim_replay_apply(&replay, &entry);
         buf_unref(entry.body);
     }
-    if (status != SLUICE_OK)
-        sim_fail("group %u cannot be applied again up to revision %llu: %s", group, (unsigned long long)revision,
-                 sluice_status_text(status));
-    machine_destroy(machine);
-    if (cluster != NULL)
-        cluster_destroy(cluster);
-    return versions;
+    return sim_replay_finish(&replay);
 }
 
 struct versions *sim_store_copy(struct sim_node *node, uint32_t group)
@@ -181,7 +161,7 @@ static uint64_t reached(const struct sim_kept *kept)
 void sim_store_crash(struct sim_node *node)
 {
     sim.looking = true;
-    for (uint32_t group = 0; group <= sim.group_count; group++) {
+    for (uint32_t group = 0; group <= SIM_GROUPS_MAX; group++) {
         struct sim_kept *kept = &node->store[group];
         if (!sim_persistent(group))
             kept->held = false;

@@ -82,6 +82,7 @@ void sim_model_free(void)
 {
     for (uint32_t key = 0; key < SIM_KEYS; key++)
         free(sim.models[key].states);
+    memset(sim.models, 0, sizeof(sim.models));
     changed_at = 0;
 }
 
@@ -136,8 +137,8 @@ void sim_check_cuts(struct sim_node *node)
 {
     const bool looking = sim.looking;
     sim.looking = true;
-    for (uint32_t key = 0; key < SIM_KEYS && sim.cut_count > 0; key++) {
-        struct replica *replica = host__replica(node->host, sim_group_of_key(key));
+    for (uint32_t key = 0; key < SIM_KEYS && sim.cut_count > 0 && !sim.restoring; key++) {
+        struct replica *replica = sim_replica(node, sim_group_of_key(key));
         if (replica == NULL)
             continue;
         uint64_t closed = replica__closed_time(replica);

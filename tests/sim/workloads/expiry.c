@@ -10,6 +10,7 @@
 #include "api/sluice_removal.h"
 #include "core/base/crc.h"
 #include "core/shard/common/common__.h"
+#include "tests/sim/images/images.h"
 #include "tests/sim/workloads/shared_pools.h"
 
 #define KEYS         8U
@@ -98,7 +99,7 @@ static void check_expired(uint32_t key, const struct entry *entry, uint64_t name
     if (state == NULL || state->number != named)
         sim_fail("expiry: key %u was deleted for its version %llu, which was not its latest", key,
                  (unsigned long long)named);
-    if (!state->crowded && (pool.ttl_ns == 0 || entry->time - state->time < pool.ttl_ns))
+    if (!state->crowded && (pool.ttl_ns == 0 || sim_restore_age(state->time, entry->time) < pool.ttl_ns))
         sim_fail("expiry: key %u was deleted within the pool's limits", key);
     for (uint32_t other = 0; other < KEYS; other++)
         if (live(other) != NULL && live(other)->revision < state->revision)
@@ -271,6 +272,8 @@ static void tick(struct sim_event *event)
 
 void sim_expiry_start(void)
 {
+    memset(pool.counts, 0, sizeof(pool.counts));
+    pool.writes = 0;
     if (pool.group != 0)
         sim_after(TICK_NS, tick, NULL);
 }

@@ -133,6 +133,8 @@ static void tick(struct sim_event *event)
 
 void sim_mirror_start(void)
 {
+    memset(pool.counts, 0, sizeof(pool.counts));
+    pool.ticks = 0;
     if (pool.group != 0)
         sim_after(TICK_NS, tick, NULL);
 }

@@ -346,18 +346,34 @@ static void begin(struct sim_event *event)
     }
 }
 
-void sim_users_start(void)
+void sim_user_open(struct sim_user *user)
 {
     const char *nodes[] = {"tcp:node:1", "tcp:node:2", "tcp:node:3", "tcp:node:4", "tcp:node:5"};
     const struct sluice_options options = {.size = sizeof(options), .nodes = nodes, .node_count = sim.node_count};
+    user->wake_at = 0;
+    sim.user = user;
+    if (sluice_open(&options, &user->client) != SLUICE_OK)
+        sim_fail("no memory");
+    sim.user = NULL;
+}
+
+void sim_user_close(struct sim_user *user)
+{
+    struct sluice_client *client = user->client;
+    user->client = NULL;
+    sim.user = user;
+    if (client != NULL)
+        sluice_close(client);
+    sim.user = NULL;
+}
+
+void sim_users_start(void)
+{
     for (uint32_t i = 0; i < sim.user_count; i++) {
         struct sim_user *user = &sim.users[i];
         user->id = i;
         user->skew_ns = (int64_t)random_below(&sim.random, 20 * NS_PER_S) - (int64_t)(10 * NS_PER_S);
-        sim.user = user;
-        if (sluice_open(&options, &user->client) != SLUICE_OK)
-            sim_fail("no memory");
-        sim.user = NULL;
+        sim_user_open(user);
         sim_watch_start(user);
         sim_after(random_below(&sim.random, 50 * NS_PER_MS), begin, user);
         sim_user_turn(user);
@@ -368,15 +384,11 @@ void sim_users_free(void)
 {
     for (uint32_t i = 0; i < SIM_USERS_MAX; i++) {
         struct sim_user *user = &sim.users[i];
-        struct sluice_client *client = user->client;
         struct sim_operation *now = user->now;
-        if (client == NULL)
+        if (user->client == NULL)
             continue;
         sim.ending = true;
-        user->client = NULL;
-        sim.user = user;
-        sluice_close(client);
-        sim.user = NULL;
+        sim_user_close(user);
         if (user->now == now) {
             free(now);
             free(user->pair);

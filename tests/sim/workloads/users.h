@@ -72,6 +72,9 @@ uint64_t sim_sensor_time(void);
 void sim_sensors_turn(struct sim_user *user);
 void sim_check_sensors(void);
 
+/* Give the user a client that knows all nodes, and take it away. */
+void sim_user_open(struct sim_user *user);
+void sim_user_close(struct sim_user *user);
 void sim_users_start(void);
 void sim_user_turn(struct sim_user *user);
 void sim_watch_start(struct sim_user *user);
