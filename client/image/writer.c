@@ -312,8 +312,8 @@ static bool is_over(struct image_writer *self, const struct sluice_answer *answe
     self->asking = false;
     if (self->given_up)
         writer_free(self);
-    else if (self->stage != IMAGE_CUT &&
-             (status == SLUICE_STALE_MAP || status == SLUICE_EPOCH_LOST || status == SLUICE_GONE))
+    else if (self->stage != IMAGE_CUT && (status == SLUICE_STALE_MAP || status == SLUICE_EPOCH_LOST ||
+                                          (status == SLUICE_GONE && self->stage == IMAGE_TAIL)))
         pass_over(self);
     else if (status != SLUICE_OK)
         self->part(self->arg, NULL, false, answer);

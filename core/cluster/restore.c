@@ -11,6 +11,9 @@
 #include "core/cluster/restore__.h"
 #include "protocol/map/mirror.h"
 
+/* An image's numbers must leave room for the restored cluster's own. */
+constexpr uint64_t EPOCH_MAX = UINT64_C(1) << 33;
+
 static void refuse_step(struct edit *edit, const char *why)
 {
     change__refuse(edit, SLUICE_CONFLICT, "%s; run the restore again", why);
@@ -84,12 +87,17 @@ static enum sluice_status read_map(struct edit *edit, uint32_t omitted, struct m
         return status;
     if (status != SLUICE_OK) {
         change__refuse(edit, SLUICE_INVALID, "the backup's cluster map is not valid: %s", error);
-    } else if ((*out)->level > edit->next->level || (*out)->level < MAP_IMAGE_LEVEL) {
+        return SLUICE_OK;
+    }
+    if ((*out)->level > edit->next->level)
         change__refuse(edit, SLUICE_CONFLICT, "the backup is of a newer release; upgrade all nodes first");
+    else if ((*out)->level < MAP_IMAGE_LEVEL || (*out)->epoch > EPOCH_MAX || (*out)->next_shard > MAP_IMAGE_SHARD_MAX)
+        change__refuse(edit, SLUICE_INVALID, "the backup's cluster map has a level, epoch or shard that no store has");
+    else if ((omitted & MAP_IMAGE_SELECTORS) != 0)
+        omit_selectors(*out);
+    if (edit->change->outcome != SLUICE_OK) {
         map_destroy(*out);
         *out = NULL;
-    } else if ((omitted & MAP_IMAGE_SELECTORS) != 0) {
-        omit_selectors(*out);
     }
     return SLUICE_OK;
 }

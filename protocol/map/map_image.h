@@ -8,6 +8,7 @@ struct json_t;
 
 #define MAP_IMAGE_LEVEL     8U
 #define MAP_IMAGE_SPANS_MAX 128U
+#define MAP_IMAGE_SHARD_MAX (1U << 24) /* the highest number of a shard that a restore takes */
 
 enum map_image_phase {
     MAP_IMAGE_NONE,    /* no restore is running */

@@ -212,7 +212,7 @@ static enum sluice_status take(struct host *host, const uint8_t *data, size_t si
     if (size < sizeof(part))
         return SLUICE_INVALID;
     memcpy(&part, data, sizeof(part));
-    if (part.shard == MAP_GROUP || part.shard > INT32_MAX / 4 || part.epoch == 0)
+    if (part.shard == MAP_GROUP || part.shard > MAP_IMAGE_SHARD_MAX || part.epoch == 0)
         return SLUICE_INVALID;
     if (part.is_volatile == 0 && host->disk.pressure[host->options.pairs.node] != DISK_FREE) {
         (void)snprintf(refusal, REFUSAL_BYTES, "the disk of node %u is too full for the backup",
