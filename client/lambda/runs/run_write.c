@@ -171,7 +171,7 @@ static void ledgers_asked(void *arg, const struct sluice_answer *answer)
 static bool may_have_moved(const struct map *map, const struct map_pool *pool, struct route *route, uint64_t stamp)
 {
     if (route->first_stamp == 0)
-        route->first_stamp = run_map_stamp(map->recovery.generation, map->epoch);
+        route->first_stamp = run_map_stamp(map_stamp_generation(map), map->epoch);
     return run_stamp_untagged(stamp) < route->first_stamp && pool->prefix[0] != '\0' &&
            map->level >= PARKED_RETRY_LEVEL;
 }
