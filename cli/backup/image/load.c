@@ -13,7 +13,7 @@
 #define POLL_MS_MIN     10
 #define POLL_MS_MAX     500
 
-static int post(const struct image_load *self, const char *path, const struct bytes *body, long quiet,
+static int post(const struct image_load *self, const char *path, const struct bytes *body, bool begins,
                 struct http_answer *answer)
 {
     struct http_request request = {.method = "POST",
@@ -22,7 +22,7 @@ static int post(const struct image_load *self, const char *path, const struct by
                                    .body_size = body->size,
                                    .repeatable = true,
                                    .silence_s = SILENCE_SECONDS,
-                                   .quiet = {quiet}};
+                                   .quiet = {begins ? 422 : 0, begins && self->optional ? 409 : 0}};
     if (body->size > 0)
         http_add(self->store, &request, "Content-Type", "application/vnd.sluice.backup");
     return http_call(self->store, &request, answer);
@@ -35,8 +35,8 @@ int image_load_begin(struct image_load *self, const char *first, const struct by
     cli_must_status(bytes_printf(&path, "/v1/restore?image=begin"));
     cli_query(&path, "backup", first);
     cli_query(&path, "omit", self->omit);
-    const int code = post(self, cli_text(&path), block, 422, &answer);
-    if (answer.status == 422) {
+    const int code = post(self, cli_text(&path), block, true, &answer);
+    if (answer.status == 422 || (answer.status == 409 && self->optional)) {
         json_auto_t *problem = json_loadb((const char *)answer.body.data, answer.body.size, 0, NULL);
         self->mismatch = cli_must(strdup(backup_text(problem, "detail")));
     }
@@ -48,7 +48,8 @@ int image_load_begin(struct image_load *self, const char *first, const struct by
 static int flush(struct image_load *self)
 {
     struct http_answer answer = {0};
-    const int code = self->batch.size > 0 ? post(self, "/v1/restore?image=blocks", &self->batch, 0, &answer) : CLI_OK;
+    const int code =
+        self->batch.size > 0 ? post(self, "/v1/restore?image=blocks", &self->batch, false, &answer) : CLI_OK;
     http_answer_free(&answer);
     self->batch.size = 0;
     return code;
@@ -100,7 +101,7 @@ int image_load_end(struct image_load *self, bool paused)
     do {
         struct http_answer answer = {0};
         char left[CLI_NUMBER_BYTES];
-        code = post(self, paused ? "/v1/restore?image=end&paused=true" : "/v1/restore?image=end", &self->batch, 0,
+        code = post(self, paused ? "/v1/restore?image=end&paused=true" : "/v1/restore?image=end", &self->batch, false,
                     &answer);
         json_auto_t *state = code == CLI_OK ? http_json(self->store, &answer) : NULL;
         http_answer_free(&answer);

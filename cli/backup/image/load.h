@@ -8,6 +8,7 @@
 struct image_load {
     const struct cli_common *store;
     const char *omit; /* the parts of the site to leave out, separated by commas; NULL: none */
+    bool optional;    /* a store that has data of its own also sets `mismatch` */
     struct backup_progress progress;
 
     struct bytes batch;

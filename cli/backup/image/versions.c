@@ -7,6 +7,7 @@
 #include "cli/backup/backup_chain.h"
 #include "cli/backup/backup_lambdas.h"
 #include "cli/backup/backup_site.h"
+#include "cli/backup/image/earlier_run.h"
 #include "cli/backup/image/load.h"
 #include "cli/common/http.h"
 #include "cli/common/temporary.h"
@@ -98,72 +99,26 @@ static bool on_data(void *arg, const char *data, size_t size)
     return backup_stream_feed(&self->stream, self->common, data, size, take_block, self);
 }
 
-static int download(struct download *self, const char *path, const char *query)
+static bool on_image_data(void *arg, const char *data, size_t size)
+{
+    struct download *self = arg;
+    self->ended = fwrite(data, 1, size, self->out) == size; /* whoever reads the file checks its end */
+    return self->ended;
+}
+
+static int download(struct download *self, const char *path, const char *query, http_sink sink)
 {
     struct http_answer answer = {0};
     struct http_request request = {
-        .method = "GET", .path = query, .silence_s = SILENCE_SECONDS, .sink = on_data, .arg = self};
+        .method = "GET", .path = query, .silence_s = SILENCE_SECONDS, .sink = sink, .arg = self};
     self->out = fopen(path, "we");
     if (self->out == NULL) {
         cli_complain(self->common, "%s: %s", path, strerror(errno));
         return CLI_ERROR;
     }
     const int code = http_call(self->common, &request, &answer);
-    backup_progress(&self->progress, true);
     http_answer_free(&answer);
     return fclose(self->out) == 0 && code == CLI_OK && self->ended ? CLI_OK : CLI_ERROR;
-}
-
-/* --- A restore that continues an earlier one --- */
-
-struct listing {
-    const struct cli_common *store;
-    const char *route;
-    json_t *page;
-    size_t next;
-    int code;
-};
-
-/* The next object, borrowed; NULL: the end, or a failure. */
-static const json_t *listing_next(struct listing *self)
-{
-    while (self->code == CLI_OK && self->next >= json_array_size(json_object_get(self->page, "objects"))) {
-        json_auto_t *previous = self->page;
-        const char *cursor = json_string_value(json_object_get(previous, "cursor"));
-        struct bytes path = {0};
-        self->page = NULL;
-        self->next = 0;
-        if (previous != NULL && cursor == NULL)
-            return NULL;
-        cli_must_status(bytes_printf(&path, "%s", self->route));
-        cli_query(&path, "cursor", cursor);
-        self->code = http_get_json(self->store, cli_text(&path), NULL, &self->page);
-        bytes_free(&path);
-    }
-    return json_array_get(json_object_get(self->page, "objects"), self->next++);
-}
-
-/* Versions are only added, so a key of an earlier run would stay although the images have lost it since. */
-static int check_earlier_run(const struct image_versions *self, uint64_t image_ns)
-{
-    struct listing target = {.store = self->common, .route = "/v1/objects?limit=10000"};
-    struct listing images = {.store = &self->scratch->store, .route = "/v1/objects?limit=10000&deleted=true"};
-    const json_t *own = NULL, *kept = NULL;
-    bool good = true;
-    while (good && (own = listing_next(&target)) != NULL) {
-        const char *key = backup_text(own, "key");
-        if (backup_time(own, "time_ns") > image_ns)
-            continue; /* it is no restored version, and the store decides about it */
-        while (strcmp(backup_text(kept, "key"), key) < 0 && (kept = listing_next(&images)) != NULL)
-            continue;
-        good = strcmp(backup_text(kept, "key"), key) == 0;
-    }
-    if (!good && images.code == CLI_OK)
-        cli_complain(self->common, "the store has \"%s\", which the backup lacks; restore into an empty store",
-                     backup_text(own, "key"));
-    json_decref(target.page);
-    json_decref(images.page);
-    return good ? target.code : CLI_ERROR;
 }
 
 /* --- The temporary store --- */
@@ -183,11 +138,14 @@ static int fill_store(const struct cli_common *store, const struct image_chain *
     return code;
 }
 
-/* Makes a copy as of the chain's first `length` images. `uploaded_ns` gets the time of its newest lambda. */
-static int copy_images(const struct image_versions *self, const struct image_chain *chain, size_t length, bool history,
-                       const char *path, uint64_t *uploaded_ns)
+/* Makes a copy as of the chain's first `length` images, and leaves the store running. `empty`, unless NULL, gets the
+ * image of the store before that. `uploaded_ns` gets the time of the newest lambda. */
+static int copy_images(const struct image_versions *self, const struct image_chain *chain, size_t length,
+                       const char *empty, uint64_t *uploaded_ns)
 {
     const json_t *facts = chain->images[length - 1].facts;
+    const bool is_last = length == chain->length;
+    const bool history = is_last && (self->objects || (self->at != 0 && self->at < backup_time(facts, "at_ns")));
     struct download copy = {
         .common = &self->scratch->store, .map = json_object_get(facts, "map"), .progress.verb = "copied"};
     struct bytes query = {0};
@@ -195,12 +153,15 @@ static int copy_images(const struct image_versions *self, const struct image_cha
     cli_must_status(bytes_printf(&query, "/v1/backup?image=false&history=%s&lambdas=%s", history ? "true" : "false",
                                  self->lambdas ? "true" : "false"));
     cli_query(&query, "at", backup_text(facts, "at_ns"));
-    int code = scratch_start_store(self->scratch, self->common) ? fill_store(copy.common, chain, length) : CLI_ERROR;
-    const bool fits = code != CLI_OK || !self->objects || length < chain->length ||
-                      check_earlier_run(self, backup_time(facts, "at_ns")) == CLI_OK;
-    if (code == CLI_OK && fits)
-        code = download(&copy, path, cli_text(&query));
-    scratch_stop_store(self->scratch);
+    int code = scratch_start_store(self->scratch, self->common) ? CLI_OK : CLI_ERROR;
+    if (code == CLI_OK && empty != NULL)
+        code = download(&(struct download){.common = copy.common}, empty, "/v1/backup", on_image_data);
+    if (code == CLI_OK)
+        code = fill_store(copy.common, chain, length);
+    if (code == CLI_OK) {
+        code = download(&copy, is_last ? self->copy : self->earlier, cli_text(&query), on_data);
+        backup_progress(&copy.progress, true);
+    }
     if (code != CLI_OK)
         cli_complain(self->common,
                      "the temporary store has failed. It needs twice the size of the backups in %s; set TMPDIR to use "
@@ -210,7 +171,23 @@ static int copy_images(const struct image_versions *self, const struct image_cha
     backup_lambdas_free(&copy.lambdas);
     bytes_free(&copy.stream.pending);
     bytes_free(&query);
-    return code == CLI_OK && fits ? CLI_OK : CLI_ERROR;
+    return code == CLI_OK ? CLI_OK : CLI_ERROR;
+}
+
+static int copy_chain(const struct image_versions *self, const struct image_chain *chain, uint64_t *uploaded_ns)
+{
+    bool continues = false;
+    int code = self->objects ? earlier_run_is_possible(self->common, &continues) : CLI_OK;
+    char *empty = continues ? scratch_path(self->scratch, self->common, "empty.sluice") : NULL;
+    if (code == CLI_OK)
+        code = copy_images(self, chain, chain->length, empty, uploaded_ns);
+    if (code == CLI_OK && continues)
+        code = earlier_run_discard(self->common, backup_text(chain->images[0].facts, "id"), empty);
+    if (code == CLI_OK && continues)
+        code = earlier_run_check(self->common, &self->scratch->store, backup_time(image_chain_last(chain), "at_ns"));
+    scratch_stop_store(self->scratch);
+    free(empty);
+    return code;
 }
 
 /* An image has only the pools that exist at its time. */
@@ -238,14 +215,16 @@ int image_versions_extract(struct image_versions *self, const struct image_chain
     self->copy = scratch_path(self->scratch, self->common, "versions.sluice");
     if (self->copy == NULL)
         return CLI_ERROR;
-    const int code = copy_images(self, chain, chain->length, self->objects || between, self->copy, &uploaded_ns);
+    int code = copy_chain(self, chain, &uploaded_ns);
     if (code != CLI_OK || !between || chain->length == 1)
         return code;
     /* A lambda or a policy from after that time may be the mistake that is being undone. */
     if (!pools_differ(self, chain->images[chain->length - 2].facts, last) && uploaded_ns <= self->at)
         return CLI_OK;
     self->earlier = scratch_path(self->scratch, self->common, "earlier.sluice");
-    return copy_images(self, chain, chain->length - 1, false, self->earlier, &uploaded_ns);
+    code = copy_images(self, chain, chain->length - 1, NULL, &uploaded_ns);
+    scratch_stop_store(self->scratch);
+    return code;
 }
 
 void image_versions_free(struct image_versions *self)

@@ -1,0 +1,17 @@
+/* Prepares a store for versions if an earlier run has restored the same chain to it. The functions return exit codes.
+ */
+#ifndef CLI_BACKUP_IMAGE_EARLIER_RUN_H
+#define CLI_BACKUP_IMAGE_EARLIER_RUN_H
+
+#include "cli/common/cli.h"
+
+/* Sets `out` if the store has objects, or an unfinished restore. */
+int earlier_run_is_possible(const struct cli_common *store, bool *out);
+/* Versions cannot be added to the shards of an image. So this replaces them with the image of an empty store, from the
+ * file `empty`. It leaves a store alone that has anything but what the chain with the ID `first` has brought. */
+int earlier_run_discard(const struct cli_common *store, const char *first, const char *empty);
+/* Versions are only added, so this fails if the store has a restored key that `unpacked`, which has the images up to
+ * `image_ns`, has lost or purged since. */
+int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked, uint64_t image_ns);
+
+#endif
