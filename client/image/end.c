@@ -35,6 +35,14 @@ static void on_founded(struct job *job)
         advance(job);
 }
 
+static bool is_followed(const struct map *map, const struct map_shard *shard)
+{
+    for (const struct map_shard *later = shard + 1; later < map->shards + map->shard_count; later++)
+        if (map->pools[later->pool].kind == MAP_POOL_PERSISTENT && image__founder(later) == image__founder(shard))
+            return true;
+    return false;
+}
+
 static void found_next(struct end_job *self)
 {
     const struct map *map = self->base.job.client->map;
@@ -43,9 +51,10 @@ static void found_next(struct end_job *self)
         return;
     }
     const struct map_shard *shard = &map->shards[self->founded++];
+    const enum image_step step = is_followed(map, shard) ? IMAGE_FOUND_EARLY : IMAGE_FOUND;
     image__order(&self->base, image__founder(shard),
-                 (struct image_order){.step = IMAGE_FOUND, .shard = shard->id, .epoch = shard->epoch},
-                 (struct slice){0}, on_founded);
+                 (struct image_order){.step = step, .shard = shard->id, .epoch = shard->epoch}, (struct slice){0},
+                 on_founded);
 }
 
 static void look_again(struct timer *timer)

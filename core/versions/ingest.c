@@ -309,7 +309,7 @@ static enum sluice_status finish_stored(struct versions *self, uint64_t upto, ui
     if (status != SLUICE_OK)
         return status;
     status = store__finish(self->stored, upto, time, self->held, facts, fact_count,
-                           (struct slice){self->survivors.stale.data, self->survivors.stale.size});
+                           (struct slice){self->survivors.stale.data, self->survivors.stale.size}, self->defers_flush);
     if (status != SLUICE_OK) {
         hot_deinit(&fresh);
         return status;
@@ -319,6 +319,11 @@ static enum sluice_status finish_stored(struct versions *self, uint64_t upto, ui
     self->indexed = upto;
     self->gaps = upto;
     return SLUICE_OK;
+}
+
+void versions_ingest_defer_flush(struct versions *self, bool defers)
+{
+    self->defers_flush = defers;
 }
 
 enum sluice_status versions_ingest_finish(struct versions *self, uint64_t upto, uint64_t time,

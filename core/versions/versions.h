@@ -359,6 +359,8 @@ enum sluice_status versions_ingest_entry(struct versions *self, const struct ent
                                          uint32_t made_count) SLUICE_MUST_CHECK;
 /* Should the sender pause, before versions_ingest_entry comes to wait? store_fd rings as the store catches up. */
 bool versions_ingest_crowded(const struct versions *self);
+/* While this is set, the end becomes durable only with the store's next flush, and a crash can undo it. */
+void versions_ingest_defer_flush(struct versions *self, bool defers);
 /* The end: `applied` becomes `upto`, its time `time`, and the facts these, instead of all others, in one atomic step
  * that is durable on return (the caller waits for one flush). INVALID: something held lies beyond `upto`, or `upto` was
  * applied already; nothing has changed then. */

@@ -93,6 +93,7 @@ struct versions {
     uint64_t position, position_time, held;
     struct hot *next;   /* without a store: what will take the place of `hot` */
     bool copying;       /* `next` lacks a part of `hot` yet */
+    bool defers_flush;  /* see versions_ingest_defer_flush */
     uint64_t gaps;      /* revisions up to here may be left out */
     uint64_t compacted; /* so far by this process */
     struct versions__built built[VERSIONS_BUILT_SLOTS];

@@ -67,10 +67,11 @@ _Static_assert(sizeof(struct image_response) == 32, "frozen layout");
 #define WIRE_IMAGE_LOAD 49
 
 enum image_step {
-    IMAGE_CHECK = 1, /* no replica has a user's version later than `time_ns`, and a closed store can make none */
-    IMAGE_WIPE = 2,  /* erases all shards */
-    IMAGE_TAKE = 3,  /* a part follows */
-    IMAGE_FOUND = 4, /* makes the node the only voter of a shard that it has loaded */
+    IMAGE_CHECK = 1,       /* no replica has a user's version later than `time_ns`, and a closed store can make none */
+    IMAGE_WIPE = 2,        /* erases all shards */
+    IMAGE_TAKE = 3,        /* a part follows */
+    IMAGE_FOUND = 4,       /* makes the node the only voter of a shard that it has loaded */
+    IMAGE_FOUND_EARLY = 5, /* the same, but the node's next IMAGE_FOUND of a persistent shard makes it durable */
 };
 
 struct image_order {

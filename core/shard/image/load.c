@@ -199,11 +199,14 @@ static enum sluice_status open_loaded(struct host *host, const struct image_part
         host->env.versions != NULL ? host->env.versions(host->env.arg, &group, &self->versions) : SLUICE_OK;
     if (status == SLUICE_OK && self->versions == NULL)
         status = group__create_versions(host, &group, &self->versions);
-    if (status == SLUICE_OK)
-        host->image.loaded = self;
-    else
+    if (status != SLUICE_OK) {
         free(self);
-    return status;
+        return status;
+    }
+    /* A restart interrupts the restore, so one flush at its end serves all shards. */
+    versions_ingest_defer_flush(self->versions, true);
+    host->image.loaded = self;
+    return SLUICE_OK;
 }
 
 static enum sluice_status take(struct host *host, const uint8_t *data, size_t size, char *refusal)
@@ -239,7 +242,9 @@ static enum sluice_status found(struct host *host, const struct image_order *ord
     if (self->founded)
         return SLUICE_OK;
     const uint64_t instance = group__next_instance(host);
+    versions_ingest_defer_flush(self->versions, order->step == IMAGE_FOUND_EARLY);
     enum sluice_status status = loaded__found(self, host->options.pairs.node, instance, host->image.restore.at_ns);
+    versions_ingest_defer_flush(self->versions, false);
     const struct host_group group = {
         .group = self->group, .epoch = self->epoch, .memory_only = self->is_volatile, .since = order->since};
     if (status == SLUICE_OK)
@@ -264,7 +269,7 @@ static enum sluice_status carry_out(struct host *host, const struct image_order 
         return SLUICE_CONFLICT;
     if (order->step == IMAGE_TAKE)
         return take(host, rest.data, rest.size, refusal);
-    return order->step == IMAGE_FOUND ? found(host, order) : SLUICE_INVALID;
+    return order->step == IMAGE_FOUND || order->step == IMAGE_FOUND_EARLY ? found(host, order) : SLUICE_INVALID;
 }
 
 void image__load(struct host *host, void *link, const struct wire_header *header, const uint8_t *body)

@@ -41,10 +41,10 @@ bool store__crowded(const struct store_group *group);
 enum sluice_status store__push_ingested(struct store_group *group, struct store_item *item,
                                         uint64_t held) SLUICE_MUST_CHECK;
 /* Ends a snapshot: its facts take the place of all others, and `upto` is what the store has. The versions that `stale`
- * names go in the same step. Durable on return. */
+ * names go in the same step. Durable on return, unless it defers the flush. */
 enum sluice_status store__finish(struct store_group *group, uint64_t upto, uint64_t time, uint64_t held,
-                                 const struct versions_fact *facts, uint32_t fact_count,
-                                 struct slice stale) SLUICE_MUST_CHECK;
+                                 const struct versions_fact *facts, uint32_t fact_count, struct slice stale,
+                                 bool defers_flush) SLUICE_MUST_CHECK;
 /* Adds the key's versions below `floor` to such a list. */
 enum sluice_status store__stale_add(struct bytes *stale, struct slice key, uint64_t floor) SLUICE_MUST_CHECK;
 /* Drops entries up to there that made no version, by and by; revisions up to `gaps` may be missing then. */

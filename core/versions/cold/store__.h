@@ -146,6 +146,7 @@ struct store_item {
     uint32_t fact_count;
     uint64_t cost;            /* of memory */
     struct value_set *values; /* in value files, while its batch is being written; borrowed */
+    bool defers_flush;        /* ITEM_FINISH */
     bool again;               /* the store may have the entry already */
     enum item_form form;
     uint32_t versions;              /* of the entry, with those that are stored already */

@@ -263,10 +263,12 @@ static enum sluice_status reach(struct store *self, struct store_group *group, e
 }
 
 enum sluice_status store__finish(struct store_group *group, uint64_t upto, uint64_t time, uint64_t held,
-                                 const struct versions_fact *facts, uint32_t fact_count, struct slice stale)
+                                 const struct versions_fact *facts, uint32_t fact_count, struct slice stale,
+                                 bool defers_flush)
 {
     struct store_item item = {.type = ITEM_FINISH,
                               .stale = stale,
+                              .defers_flush = defers_flush,
                               .group = group,
                               .upto = upto,
                               .held = held,

@@ -76,7 +76,7 @@ void store__run_finish(struct store *self, const struct store_item *item)
     store__delete_kind(self, 'P', group->group);
     if (item->held > item->upto)
         store__progress_encode(self, group, 'P', item->held); /* what an attempt brought that did not count */
-    if (store__write_now(self, "ending a snapshot"))
+    if (store__write_now(self, "ending a snapshot") && !item->defers_flush)
         store__flush_now(self);
     values_indexed(group, item->upto);
 }

@@ -81,7 +81,7 @@ def test_the_syncs_of_a_restore_do_not_grow_with_the_versions_of_a_key(tmp_path)
         source.cli("backup", tmp_path)
         before = target.syncs()
         target.cli("restore", tmp_path)
-        assert target.syncs() - before < 150 and target.written("barn/") == 2000
+        assert target.syncs() - before < 100 and target.written("barn/") == 2000
 
 
 @pytest.fixture(scope="module")
