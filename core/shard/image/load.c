@@ -227,7 +227,7 @@ static enum sluice_status take(struct host *host, const uint8_t *data, size_t si
         erase(host, at); /* the shard had lost its memory */
     const enum sluice_status status = *find(host, part.shard) == NULL ? open_loaded(host, &part, refusal) : SLUICE_OK;
     struct image__loaded *self = *find(host, part.shard);
-    if (status != SLUICE_OK || self->epoch > part.epoch)
+    if (self == NULL || self->epoch > part.epoch)
         return status;
     if (versions_ingest_crowded(self->versions))
         return SLUICE_AGAIN;

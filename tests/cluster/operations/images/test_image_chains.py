@@ -1,6 +1,7 @@
 """`sluice backup` makes chains of images, and `sluice restore` brings the same store back from them."""
 
 import json
+import os
 import random
 import signal
 
@@ -49,6 +50,20 @@ def test_an_incremental_image_does_not_repeat_values(tmp_path):
         source.put("farm/gate", b"open")
         later = back_up(source, "--since", tmp_path, tmp_path)
         assert int(full["bytes"]) > 2 << 20 and int(later["bytes"]) < 100_000 and later["versions"] == "1"
+
+
+def test_both_commands_show_their_progress_on_a_terminal(tmp_path):
+    with Site() as source, Site() as target:
+        source.put("farm/gate", b"open")
+        screen, terminal = os.openpty()
+        source.cli("backup", tmp_path, stderr=terminal)
+        target.cli("restore", tmp_path, stderr=terminal)
+        os.close(terminal)
+        with open(screen, "rb", buffering=0) as lines:
+            shown = b""
+            while b"next:" not in shown:
+                shown += lines.read(4096)
+        assert b"backed up 1 versions" in shown and b"restored 1 versions" in shown and b"(100%)" in shown
 
 
 def test_streams_continue_each_other_through_manifests(tmp_path):

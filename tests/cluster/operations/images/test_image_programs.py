@@ -31,6 +31,7 @@ def test_rest_makes_a_chain_and_restores_it(tmp_path):
         assert "paused" in target.cli("doctor", "--only", "cluster", status=1).stdout
         wait_for(lambda: step("end")["restored"])
         assert "restore" not in target.status()
+        assert target.ask("POST", "restore?token_id=" + "a" * 20, {}).status == 409, "only a paused restore removes tokens"
 
 
 def test_grpc_and_the_cli_read_each_others_images(tmp_path):
