@@ -13,6 +13,7 @@
 
 #include "cli/common/temporary.h"
 #include "cli/site/child.h"
+#include "core/base/clock.h"
 #include "protocol/text/hex.h"
 
 #define READY_POLL_US 10000
@@ -108,11 +109,14 @@ static bool write_token_file(struct scratch *self, const struct cli_common *comm
     return good;
 }
 
-[[noreturn]] static void run_store(const struct scratch *self, const char *http, const char *grpc)
+[[noreturn]] static void run_store(const struct scratch *self, const char *http, const char *grpc, uint64_t at_ns)
 {
     const pid_t parent = getppid();
+    const uint64_t now = clock_realtime_ns();
+    char lead[24];
+    (void)snprintf(lead, sizeof(lead), "%llu", (unsigned long long)(at_ns > now ? at_ns - now : 0));
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent && fcntl(self->in_use, F_SETFD, 0) == 0 &&
-        chdir(self->folder) == 0)
+        chdir(self->folder) == 0 && setenv("SLUICE_TEMPORARY_STORE_LEAD_NS", lead, 1) == 0)
         (void)execl("/proc/self/exe", "sluice", "up", "--data=store", "--tokens=tokens.json", "--http", http, "--grpc",
                     grpc, "--allow-inprocess=no", "--allow-compiler=no", "--cache-bytes=64M", "--volatile-bytes=1024G",
                     NULL);
@@ -139,7 +143,7 @@ static bool await_store(struct scratch *self, const struct cli_common *common, i
     return running;
 }
 
-bool scratch_start_store(struct scratch *self, const struct cli_common *common)
+bool scratch_start_store(struct scratch *self, const struct cli_common *common, uint64_t at_ns)
 {
     char http[ADDRESS_BYTES], grpc[ADDRESS_BYTES];
     int output = -1;
@@ -148,7 +152,7 @@ bool scratch_start_store(struct scratch *self, const struct cli_common *common)
     const int reserved[] = {reserve_port(http), reserve_port(grpc)};
     const pid_t pid = child_fork_captured(true, &output);
     if (pid == 0)
-        run_store(self, http, grpc);
+        run_store(self, http, grpc, at_ns);
     if (pid < 0)
         cli_complain(common, "cannot start a temporary store: %s", strerror(errno));
     self->pid = pid < 0 ? 0 : pid;

@@ -153,7 +153,7 @@ static int copy_images(const struct image_versions *self, const struct image_cha
     cli_must_status(bytes_printf(&query, "/v1/backup?image=false&history=%s&lambdas=%s", history ? "true" : "false",
                                  self->lambdas ? "true" : "false"));
     cli_query(&query, "at", backup_text(facts, "at_ns"));
-    int code = scratch_start_store(self->scratch, self->common) ? CLI_OK : CLI_ERROR;
+    int code = scratch_start_store(self->scratch, self->common, backup_time(facts, "at_ns")) ? CLI_OK : CLI_ERROR;
     if (code == CLI_OK && empty != NULL)
         code = download(&(struct download){.common = copy.common}, empty, "/v1/backup", on_image_data);
     if (code == CLI_OK)
