@@ -146,6 +146,7 @@ static enum sluice_status adopt(struct edit *edit, struct map *map, bool keeps_p
     map->balancing = own->balancing;
     map->image = own->image;
     map->image.recoveries = generation - MIN(generation, own->recovery.generation);
+    map->image.copied_ns = map_image_copied_ns(&image);
     map->nodes = own->nodes;
     map->node_count = own->node_count;
     map->history = own->history;

@@ -39,7 +39,7 @@ static bool offer(struct node__feed *feed, const struct version *version, const 
         return false;
     }
     if (version->key[0] == '_' && resume_is_key(version->key, version->key_size) &&
-        resume_is_obsolete(version->key, version->key_size, node__map(feed->lambdas->node)->history.restore.until_ns))
+        resume_is_obsolete(version->key, version->key_size, map_image_copied_ns(node__map(feed->lambdas->node))))
         return true;
     if (version->key[0] == '_')
         parked_retries_notice(feed, version);

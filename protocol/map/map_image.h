@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 struct json_t;
+struct map;
 
 #define MAP_IMAGE_LEVEL     8U
 #define MAP_IMAGE_SPANS_MAX 128U
@@ -35,6 +36,7 @@ struct map_image {
     uint64_t at_ns;      /* the image's time */
     uint64_t resumed_ns; /* when the restored store began to run; the time in between is downtime. 0: not yet */
     uint64_t recoveries; /* by how much the original's generation was ahead of this cluster's */
+    uint64_t copied_ns;  /* map_image_copied_ns of the original */
     uint32_t span_count;
     struct {
         uint64_t from, to;
@@ -49,6 +51,8 @@ static inline bool map_image_closes(const struct map_image *self)
 
 /* NULL, or a static sentence on the restore that is running and on what to do. */
 const char *map_image_explain(const struct map_image *self);
+/* Up to when a restore last brought a copy of versions, into this store or into the original of its image. 0: never. */
+uint64_t map_image_copied_ns(const struct map *self);
 /* Reads pairs of times, which must ascend and end by `at_ns`. False: they do not. */
 bool map_image_read_spans(struct map_image *self, const struct json_t *spans);
 
