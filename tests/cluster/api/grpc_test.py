@@ -293,9 +293,13 @@ def test_a_backup_comes_back_into_an_empty_store(no_image):
             assert other.get(f"backup/{n % 20}").data == str(n).encode() * 100_000
         with fails((CODE.INVALID_ARGUMENT, "invalid_argument"), "is truncated"):
             other.store.Restore(iter(parts[:-1]), timeout=60)
+        if not no_image:  # the restore of an image starts over, and keeps the store closed until it has finished
+            with fails(CODE.UNAVAILABLE, "run it again"):
+                other.get("backup/3")
+            other.store.Restore(iter(parts), timeout=60)
         other.put("backup/3", b"another")
         later = list(each.store.Backup(pb.BackupRequest(no_image=no_image), timeout=60))
-        with fails((CODE.FAILED_PRECONDITION, "conflict"), "has data from another backup"):
+        with fails((CODE.FAILED_PRECONDITION, "conflict"), "has data from another backup" if no_image else "the store has data"):
             other.store.Restore(iter(later), timeout=60)
 
 

@@ -343,7 +343,10 @@ def backups(port):
     call(port, "PUT", "/v1/objects/old/x", 201, b"x")
     _, _, body = call(port, "GET", "/v1/backup?image=false", 200)
     call(port, "POST", "/v1/restore?cut=0", 409, blocks(body)[0])
+    _, _, image = call(port, "GET", "/v1/backup", 200)
     with Empty(nodes=1) as target:
+        call(target.http_port, "PUT", "/v1/pools/other", 200, b"{}", JSON)
+        call(target.http_port, "POST", f"/v1/restore?image=begin&backup={image[16:32].hex()}", 422, image[:64 + int.from_bytes(image[32:36], "little")])
         run = f"until={time.time_ns()}&backup={body[16:32].hex()}"
         call(target.http_port, "POST", f"/v1/restore?step=begin&{run}", 200)
         for block in blocks(body):

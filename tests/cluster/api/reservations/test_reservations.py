@@ -197,12 +197,12 @@ def test_a_reservation_survives_the_loss_of_its_leader():
 
 
 @pytest.mark.deep
-def test_a_restarted_node_forgets_reservations_and_disturbs_nothing_else(tmp_path):
+def test_a_restarted_node_forgets_reservations_and_disturbs_nothing_else(tmp_path, backup_kind):
     with Cluster(nodes=1) as cluster:
         http = cluster.http()
         assert http.put("farm/cow", b"moo").status == 201
         early = http.call("GET", "/v1/objects?prefix=").json
-        cluster.cli("backup", tmp_path / "full")
+        cluster.cli("backup", *backup_kind, tmp_path / "full")
         assert release(http, "lock", "one").status == 200
         assert http.call("GET", f"/v1/pools/{POOL}").status == 404
         assert reserve(http, "lock", "one").status == 200
@@ -218,7 +218,7 @@ def test_a_restarted_node_forgets_reservations_and_disturbs_nothing_else(tmp_pat
         cluster.cli("hold", "put", "early", "--at", early["at_ns"])
         cluster.cli("backup", tmp_path / "more", "--since", tmp_path / "full")
         files = [path.read_bytes() for path in (tmp_path / "more").rglob("*") if path.is_file()]
-        assert files and not any(POOL.encode() in data for data in files)
+        assert files and any(POOL.encode() in data for data in files) == (not backup_kind)  # an image has every pool
 
         assert http.put("farm/last", b"x").status == 201
         for pattern in "prefix=", "glob=**", "regex=.*":
@@ -253,17 +253,20 @@ def test_a_lambda_on_all_keys_neither_sees_nor_misses_reservations(tmp_path):
 
 
 @pytest.mark.deep
-def test_a_store_with_only_reservations_is_empty_for_a_restore(store, tmp_path):
-    assert store.http().put("saved", b"x").status == 201
+def test_a_store_with_only_reservations_is_empty_for_a_restore(store, tmp_path, backup_kind):
+    """An image replaces the reservations with its own, and a copy of versions leaves them alone."""
+    is_copy = bool(backup_kind)
+    assert store.http().put("saved", b"x").status < 300
     assert reserve(store.http(), "lock", "one").status == 200
-    store.cli("backup", tmp_path / "backup", "--history")
+    store.cli("backup", *backup_kind, tmp_path / "backup")
     with Empty(nodes=1) as target:
         http = target.http()
         assert reserve(http, "own", "one").status == 200
         target.cli("restore", tmp_path / "backup")
         assert http.get("saved").body == b"x"
+        assert release(http, "lock", "one").json == {"released": not is_copy}
         assert reserve(http, "lock", "two").status == 200
-        assert release(http, "own", "one").json == {"released": True}
+        assert release(http, "own", "one").json == {"released": is_copy}
 
 
 @pytest.mark.deep

@@ -161,7 +161,7 @@ def test_a_large_object_starts_again_when_its_upload_is_gone(push):
 
 
 @pytest.mark.deep
-def test_restarts_lose_only_volatile_objects_and_a_restored_target_resumes(tmp_path):
+def test_restarts_lose_only_volatile_objects_and_a_restored_target_resumes(tmp_path, backup_kind):
     with Site() as source, Site() as target, Site() as restored:
         source.ok("PUT", "pools/farm/live", {"kind": "volatile", "shards": 1})
         with Mirror("farm", source, target, "to") as mirror:
@@ -169,7 +169,7 @@ def test_restarts_lose_only_volatile_objects_and_a_restored_target_resumes(tmp_p
             mirror.put("live/frame")
             times = [mirror.put("k"), source.delete("farm/k")]
             mirror.catch_up()
-            target.cli("backup", "--history", tmp_path / "backup")
+            target.cli("backup", *backup_kind, tmp_path / "backup")
             with mirror.disconnected():
                 times += [mirror.put("k"), mirror.put("k")]
                 for site in (source, target):
@@ -180,8 +180,12 @@ def test_restarts_lose_only_volatile_objects_and_a_restored_target_resumes(tmp_p
             assert (set(target.values(mirror.into)), mirror.status()["gap_count"]) == ({"k"}, 1)
         restored.cli("restore", tmp_path / "backup")
         with Mirror("farm", source, restored, "to") as mirror:
-            assert mirror.try_add().status == 409
+            if backup_kind:  # only an image has the target's end of the mirror, and so knows where to continue
+                assert mirror.try_add().status == 409
+            mirror.add(resume=bool(backup_kind))
+            assert mirror.times()["k"] == times
             mirror.add(resume=True)
+            times.append(mirror.put("k"))
             assert mirror.times()["k"] == times
             assert set(restored.values(mirror.into)) == {"k"}
         with Mirror("onward", restored, target, "to") as onward:

@@ -187,7 +187,7 @@ def test_background_work_leaves_the_disk_to_other_threads(tmp_path, preload):
         for work in (back_up, copy_versions, backfill, count_quota, expire):
             store.empty_caches()
             work(store)
-            assert store.reads("fetch")
+            assert store.reads("export" if work is back_up else "fetch")
             store.expect_no_wait(work.__name__)
 
 

@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from harness import BUILD
+from harness import BUILD, Empty
 from mixed import LEVEL, Mixed
 from released_data import LARGE, assert_greets, ok, wait_value
 
@@ -95,3 +95,29 @@ def test_the_cli_works(released_7, released_gateway):
         assert_greets(cluster, "cow")
         assert [node["id"] for node in documents("cluster")[0]["nodes"]] == [1, 2, 3]
         assert b"barn" in cli("cluster")
+
+
+@pytest.mark.parametrize("released_restore", [True, False], ids=["released-restore", "new-restore"])
+def test_the_released_gateway_makes_a_backup_that_says_what_it_lacks(released_7, released_restore, tmp_path):
+    """Today's nodes do not tell it which events wait for lambdas."""
+    with Mixed(BUILD, released_7, nodes=1) as source:
+        source.wait_level(LEVEL)
+        source.cli("lambda", "put", released_7 / "lambdas/hello.so", build=released_7)
+        assert_greets(source, "early")
+        source.cli("lambda", "disable", "hello", build=released_7)
+        ok(source.http().put("hello/waiting", b"waiting"))
+        ok(source.http().put("photo", LARGE))
+        assert "the backup lacks work of the lambda hello" in source.cli("backup", tmp_path, build=released_7).stderr
+        ok(source.http().put("later", b"x"))
+        assert "the backup lacks work of the lambda hello" in source.cli("backup", tmp_path, "--since", tmp_path, build=released_7).stderr
+    with Empty(nodes=1) as target:
+        if released_restore:
+            target.gateway.kill()
+            target.gateway.command[0] = str(released_7 / "sluice-gateway")
+            target.gateway.start()
+            target.wait_for(lambda: target.status()["level"] == LEVEL, 30, "the gateway does not start")
+        assert "work of the lambda hello" in target.cli("restore", tmp_path, build=released_7 if released_restore else BUILD).stderr
+        http = target.http()
+        assert [http.get(key).body for key in ("greetings/early", "hello/waiting", "photo", "later")] == [b"Hello, early!\n", b"waiting", LARGE, b"x"]
+        target.cli("lambda", "enable", "hello")
+        assert_greets(target, "restored")
