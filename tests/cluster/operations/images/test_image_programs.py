@@ -4,13 +4,15 @@ import json
 import struct
 
 import grpc_stubs
-from image_kit import back_up, contents, files_of, fill, is_image, stream_of
+import procfs
+from image_kit import back_up, contents, files_of, fill, install_tally, is_image, stream_of, weigh
 from mirror_sites import Site
 from waiting import wait_for
 
 
 def test_rest_makes_a_chain_and_restores_it(tmp_path):
     with Site() as source, Site() as target:
+        install_tally(source)
         fill(source, 1, 10)
         full = source.ask("GET", "backup").body
         fill(source, 2, 10)
@@ -29,7 +31,10 @@ def test_rest_makes_a_chain_and_restores_it(tmp_path):
         assert contents(target) == contents(source)
         assert "paused" in target.status()["restore"] and "paused" in target.cli("cluster").stdout
         assert "paused" in target.cli("doctor", "--only", "cluster", status=1).stdout
+        assert not procfs.children_of(target.nodes[1].child.pid), "a paused store has loaded a lambda"
         wait_for(lambda: step("end")["restored"])
+        weigh(target, 1, 1)
+        assert procfs.children_of(target.nodes[1].child.pid)
         assert "restore" not in target.status()
         assert target.ask("POST", "restore?token_id=" + "a" * 20, {}).status == 409, "only a paused restore removes tokens"
 
