@@ -319,6 +319,7 @@ struct sim {
     bool is_target;       /* the cluster has taken the original's place, for a restore */
     bool restoring;       /* and is not open to clients yet */
     uint64_t discarded;   /* epoch of the latest map in which that restore has discarded the shards; 0: none */
+    uint32_t laggard;     /* the node whose replica of the map hears nothing during that restore; 0: none */
     uint32_t zoned_nodes; /* of a run of zones.c; else 0 */
 };
 

@@ -57,7 +57,6 @@ static void forget_reads_after(uint64_t time)
 /* The bulk writes and the pipeline start from their first records, which must not be stored twice. */
 static void resume_workloads(void)
 {
-    sim.healing = false;
     sim_clocks_resume();
     sim_expiry_start();
     sim_mirror_start();
@@ -91,10 +90,6 @@ void sim_images_run(uint64_t seed, uint64_t steps)
         bytes_free(&chain.blocks);
         resume_workloads();
     }
-    /* A node that starts now can still have the maps from before the restore in its log. */
-    struct sim_node *node = &sim.nodes[1 + random_below(&sim.random, sim.node_count)];
-    if (node->up && random_below(&sim.random, 2) == 0)
-        (void)sim_crash(node);
     sim_swarm_faults(steps / 8);
     sim_swarm_heal();
     sim_swarm_end();

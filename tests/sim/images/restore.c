@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "client/image/image.h"
+#include "core/cluster/participant__.h"
 #include "tests/sim/images/images.h"
 #include "tests/sim/operations/scrub.h"
 #include "tests/sim/platform/clocks.h"
@@ -317,6 +318,30 @@ static void check_map(void)
     }
 }
 
+/* Its peers answer the laggard's greetings with their newer maps. It may hold the restore up, so `event->c` ends that.
+ */
+static void lag(struct sim_event *event)
+{
+    struct sim_node *node = &sim.nodes[sim.laggard];
+    if (node->up && sim.now >= node->paused_until && node->map_seen < sim.map->epoch)
+        exchange__greet_all(node->participant);
+    if (sim.laggard != 0 && sim.now < event->c)
+        sim_after(10 * NS_PER_MS, lag, nullptr)->c = event->c;
+    else
+        sim.laggard = 0;
+    free(event);
+}
+
+/* The laggard has the restored shards, but only maps from before the restore on its disk. */
+static void restart_a_node(void)
+{
+    struct sim_node *node = &sim.nodes[sim.laggard != 0 ? sim.laggard : 1 + draw(sim.node_count)];
+    sim.healing = false;
+    if (node->up && (sim.laggard != 0 || draw(2) == 0))
+        (void)sim_crash(node);
+    sim.laggard = 0;
+}
+
 static void await_level(void)
 {
     while (sim.map->level < MAP_IMAGE_LEVEL)
@@ -335,6 +360,11 @@ void sim_restore(const struct sim_chain *chain)
         is_empty = !races || race();
     }
     const bool pauses = draw(3) == 0;
+    if (sim.node_count >= 3 && draw(3) == 0) {
+        sim.laggard = 1 + (uint32_t)draw(sim.node_count);
+        sim_say("node %u stops getting the log of the map", sim.laggard);
+        sim_after(1, lag, nullptr)->c = sim.now + 3 * NS_PER_S;
+    }
     while (!begin() || !send_blocks() || !end(pauses))
         continue;
     if (pauses) {
@@ -343,6 +373,7 @@ void sim_restore(const struct sim_chain *chain)
             sim_fail("restore: a paused store cannot be resumed: %s", restore.detail);
     }
     check_map();
+    restart_a_node();
     sim.restoring = false;
     sim.totals.images_restored++;
     sim_user_close(&restore.admin);

@@ -72,7 +72,11 @@ static void arrive(struct sim_event *event)
 
 static void send_parts(const struct sim_node *node, uint16_t to, const struct slice *parts, unsigned count, size_t head)
 {
+    const struct peer_header *header = parts[0].data;
     if (sim.cut[node->id][to] || sim_fault(sim.faults.lose))
+        return;
+    if ((to == sim.laggard || node->id == sim.laggard) && header->group == MAP_GROUP &&
+        (header->kind == PEER_PAXOS || header->kind == PEER_SNAPSHOT))
         return;
     for (uint32_t copies = sim_fault(sim.faults.twice) ? 2 : 1; copies > 0; copies--) {
         struct sim_event *event = sim_frame(sim_link_delay(), arrive, parts, count);
