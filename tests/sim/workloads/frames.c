@@ -26,8 +26,9 @@ static struct {
     bool active;
     uint32_t ticks, frames;
     struct source sources[SOURCES], latest;
-    uint32_t tickets[SIM_NODES_MAX + 1];
 } state;
+
+static uint32_t tickets[SIM_NODES_MAX + 1];
 
 static uint64_t draw(uint64_t below)
 {
@@ -163,7 +164,7 @@ void *sim_write_ahead(void *arg, struct buf *body)
     uint64_t *ticket = malloc(sizeof(*ticket));
     ASSERT(ticket != NULL);
     *ticket = sim.now + delay;
-    state.tickets[node->id]++;
+    tickets[node->id]++;
     sim_after(delay, written, node)->c = node->incarnation;
     return ticket;
 }
@@ -176,7 +177,7 @@ bool sim_written_ahead(void *arg, void *ticket)
 
 void sim_release_ahead(void *arg, void *ticket)
 {
-    state.tickets[((const struct sim_node *)arg)->id]--;
+    tickets[((const struct sim_node *)arg)->id]--;
     free(ticket);
 }
 
@@ -186,6 +187,6 @@ void sim_frames_destroy_host(struct sim_node *node)
     sim.totals.references += node->host->figures.references_sent;
     sim.totals.references_missed += node->host->figures.references_missed;
     host_destroy(node->host);
-    if (state.tickets[node->id] != 0)
+    if (tickets[node->id] != 0)
         sim_fail("node %u has not released a body that it wrote ahead", node->id);
 }
