@@ -412,6 +412,7 @@ $(out)/fuzz_options: $(out)/node/options.c.o
 $(out)/fuzz_peer $(out)/fuzz_reference: $(out)/core/shard/replication/peer.c.o
 # These archives would take a quarter of the build's time. A fuzzer names the objects that it needs from them.
 unfuzzed := $(foreach d,node core/cluster core/shard core/consensus,$(call library,$(d)))
+$(out)/fuzz_image: $(call objects,core/shard core/consensus)
 $(foreach f,$(fuzz_sources),$(eval $(out)/$(basename $(notdir $(f))): $(out)/$(f).o))
 $(addprefix $(out)/,$(fuzzers)): $(filter-out $(unfuzzed),$(libraries))
 	$(call say,LINK,$@)$(subst -no-link,,$(link))

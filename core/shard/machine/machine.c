@@ -158,6 +158,11 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
                      (operation->kind != WIRE_PATCH || machine__patch_holds(&view, &latest, number, outcome));
         made[count] = machine_version(&view, entry, number,
                                       latest.version == 0 ? machine__first_number(self, key) : latest.version + 1);
+        if (holds && made[count].version == 0) { /* only a backup can bring so high a number */
+            holds = false;
+            outcome->status = SLUICE_CONFLICT;
+            outcome->detail = "the key's version numbers are used up";
+        }
         if ((operation->flags & WIRE_OBJECT_TIME) != 0 || latest.flags != 0) {
             made[count].flags |= machine__object_time_flags(self, &latest, entry, operation);
             if ((wire_command_marks(command) & RUN_ORIGIN_AMENDS) != 0)
