@@ -31,9 +31,12 @@ static void back_up(struct sim_chain *chain)
     const uint64_t needed = MIN(wanted, chain->count + 1);
     if (chain->count < needed)
         sim_swarm_heal();
-    for (const uint64_t until = sim.now + PATIENCE_NS; chain->count < needed; sim_swarm_faults(64))
+    for (const uint64_t until = sim.now + PATIENCE_NS; chain->count < needed; sim_swarm_faults(64)) {
+        if (sim.now > until - PATIENCE_NS + 4 * NS_PER_S) /* with tiny chunks, an image hardly gains on the clients */
+            sim.quiet_until = until;
         if (sim.now > until)
             sim_fail("liveness: an image is not complete, long after the last fault");
+    }
     sim_backups_stop();
     chain->blocks.size = chain->images[chain->count - 1].end;
 }
