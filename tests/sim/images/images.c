@@ -19,7 +19,7 @@ constexpr uint64_t PATIENCE_NS = 60 * NS_PER_S;
 bool sim_is_transient(enum sluice_status status)
 {
     return status == SLUICE_UNAVAILABLE || status == SLUICE_DEADLINE || status == SLUICE_OUTCOME_UNKNOWN ||
-           status == SLUICE_BUSY || status == SLUICE_STORAGE_FULL;
+           status == SLUICE_BUSY || status == SLUICE_STORAGE_FULL || (status == SLUICE_IO && sim.real_log);
 }
 
 static void back_up(struct sim_chain *chain)

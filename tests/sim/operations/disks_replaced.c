@@ -105,7 +105,7 @@ bool sim_rollback_unnoticed(void)
 
 void sim_perhaps_replace_disk(struct sim_node *node)
 {
-    if (sim.faults.lie == 0 || sim.healing || node->rebuild || node->rolled_back ||
+    if (sim.faults.lie == 0 || sim.healing || sim.restoring || node->rebuild || node->rolled_back ||
         map_node_find(sim.map, (uint16_t)node->id)->state != MAP_NODE_UP)
         return;
     bool may_lose = sim.now >= sim.asked_until && sim_may_lie(node);
