@@ -22,6 +22,15 @@ bool sim_is_transient(enum sluice_status status)
            status == SLUICE_BUSY || status == SLUICE_STORAGE_FULL || (status == SLUICE_IO && sim.real_log);
 }
 
+/* With tiny chunks, an image hardly gains on the clients. And a seal can keep a corrupt entry that the other replicas
+ * have dropped; only the storage engine can give that one up. */
+static void make_way(uint64_t until)
+{
+    sim.quiet_until = until;
+    for (uint32_t group = 1; group <= sim.group_count; group++)
+        sim_store_scrub(group);
+}
+
 static void back_up(struct sim_chain *chain)
 {
     const uint64_t wanted = 1 + random_below(&sim.random, SIM_CHAIN_MAX), heal_at = sim.events_run + sim.steps / 2;
@@ -32,8 +41,8 @@ static void back_up(struct sim_chain *chain)
     if (chain->count < needed)
         sim_swarm_heal();
     for (const uint64_t until = sim.now + PATIENCE_NS; chain->count < needed; sim_swarm_faults(64)) {
-        if (sim.now > until - PATIENCE_NS + 4 * NS_PER_S) /* with tiny chunks, an image hardly gains on the clients */
-            sim.quiet_until = until;
+        if (sim.now > until - PATIENCE_NS + 4 * NS_PER_S)
+            make_way(until);
         if (sim.now > until)
             sim_fail("liveness: an image is not complete, long after the last fault");
     }
