@@ -21,6 +21,7 @@ void backup_lambdas_free(struct backup_lambdas *self)
     json_decref(self->begin);
     json_decref(self->files);
     json_decref(self->parked);
+    json_decref(self->sources);
     json_decref(self->state);
     json_decref(self->waiting);
     json_decref(self->fan_ins);
@@ -37,6 +38,7 @@ void backup_lambdas_start(struct backup_lambdas *self, json_t *begin)
     self->begin = json_incref(begin);
     self->files = cli_must(json_object());
     self->parked = cli_must(json_object());
+    self->sources = cli_must(json_object());
     self->waiting = cli_must(json_object());
     self->fan_ins = cli_must(json_object());
     self->state = cli_must(json_object());
@@ -160,6 +162,9 @@ static void take_note(struct backup_lambdas *self, const struct backup_view *vie
     cli_must_status(bytes_printf(&key, "%.*s/%s%llu.%08x", (int)(slash - view->key), view->key,
                                  is_former(self, view, slash) ? PARKED_FORMER : "restored.",
                                  (unsigned long long)view->record.time, crc32c(view->key, view->record.key_size)));
+    json_object_set_new(self->sources, cli_text(&key),
+                        cli_must(json_pack("[o, I]", json_stringn_nocheck(view->key, view->record.key_size),
+                                           (json_int_t)view->record.time)));
     json_auto_t *note = self->keep ? json_loadb(view->value, view->record.value_size, 0, NULL) : NULL;
     if (json_is_object(note) && json_object_get(note, PARKED_SINCE) == NULL) {
         json_object_set_new(note, PARKED_SINCE, cli_must(json_integer((json_int_t)view->record.time)));

@@ -12,6 +12,7 @@ struct backup_lambdas {
     json_t *begin;      /* of the backup; its "content" has the definitions */
     json_t *files;      /* by SHA-256; the strings hold raw bytes, and are empty unless `keep` is set */
     json_t *parked;     /* notes of parked events, by the key under which they are restored */
+    json_t *sources;    /* by the same keys: [key, commit timestamp] in the original store */
     json_t *fan_ins;    /* its keys are the state prefixes of the lambdas whose fan-ins continue */
     json_t *waiting;    /* by lambda: its waiting events; empty unless `keep` is set */
     json_t *state;      /* by key: [content type, raw bytes]; empty unless `keep` is set */

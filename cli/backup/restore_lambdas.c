@@ -359,6 +359,22 @@ int restore_replacing(const struct cli_common *common, const struct backup_lambd
     return self.code;
 }
 
+/* The original store, and one that its image has filled, have a parked event under its first key. */
+static bool has_original(const struct cli_common *common, const json_t *source)
+{
+    const char *key = json_string_value(json_array_get(source, 0));
+    const long long time = json_integer_value(json_array_get(source, 1));
+    struct http_answer answer = {0};
+    struct bytes path = {0};
+    cli_key_path(&path, "/v1/history/", key);
+    cli_must_status(bytes_printf(&path, "?from=%lld&to=%lld", time, time));
+    struct http_request request = {.method = "GET", .path = cli_text(&path), .what = key, .quiet = {404, 410}};
+    json_auto_t *page = http_call(common, &request, &answer) == CLI_OK ? http_json(common, &answer) : NULL;
+    http_answer_free(&answer);
+    bytes_free(&path);
+    return json_array_size(json_object_get(page, "versions")) > 0;
+}
+
 int restore_definitions(const struct cli_common *common, const struct backup_lambdas *backup)
 {
     struct installer self = {.common = common, .backup = backup, .stored = cli_must(json_object())};
@@ -379,7 +395,7 @@ int restore_definitions(const struct cli_common *common, const struct backup_lam
     }
     json_object_foreach(backup->parked, key, item)
     {
-        if (reachable)
+        if (reachable && !has_original(common, json_object_get(backup->sources, key)))
             (void)ask(&self, "PUT", "/v1/objects/", key, "", json_string_value(item));
     }
     json_decref(self.here);

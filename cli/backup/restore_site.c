@@ -79,6 +79,13 @@ static bool is_from_backups(const json_t *quota, const json_t *begins)
         if (other != NULL && json_equal(limits, others))
             return true;
     }
+    const json_t *of_images = json_object_get(restore_last(begins), "image_quotas");
+    for (size_t i = 0; i < json_array_size(of_images); i++) {
+        const json_t *other = json_array_get(of_images, i);
+        if (json_equal(json_object_get(other, "prefix"), json_object_get(quota, "prefix")) &&
+            json_equal(json_object_get(other, "limits"), limits))
+            return true;
+    }
     return false;
 }
 

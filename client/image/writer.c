@@ -248,7 +248,7 @@ static void take_cut(struct image_writer *self, const void *body, size_t size)
     self->cut_ns = image__number(cut, "at_ns");
     if (status == SLUICE_OK)
         status = take_map(self, map, json_object_get(cut, "map"));
-    (void)snprintf(error, sizeof(error), "that backup cannot be continued: %s; make a full backup",
+    (void)snprintf(error, sizeof(error), "the previous backup belongs to another history: %s; make a full backup",
                    map != NULL ? map_history_cause_text(map->history.cause) : "");
     map_destroy(map);
     if (status != SLUICE_OK) {

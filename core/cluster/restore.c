@@ -37,15 +37,18 @@ static uint32_t omitted_of(const struct edit *edit)
 
 /* --- The image's map --- */
 
-/* The restored cluster must not act for the original, so its own mirrors wait for a command. */
+/* The restored cluster must not act for the original, so its own mirrors wait for a command. Those that another
+ * cluster runs lose their ends here. They then fail until they are resumed, which keeps a target's newer keys. */
 static bool pause_mirrors(json_t *document)
 {
-    const json_t *mirrors = json_object_get(document, "mirrors");
-    for (size_t i = 0; i < json_array_size(mirrors); i++) {
+    json_t *mirrors = json_object_get(document, "mirrors");
+    for (size_t i = json_array_size(mirrors); i-- > 0;) {
         json_t *end = json_array_get(mirrors, i);
         json_t *remote = json_object_get(end, "remote");
         if (remote != NULL && (json_object_set(end, "paused", remote) != 0 || json_object_del(end, "remote") != 0))
             return false;
+        if (json_object_get(end, "paused") == NULL)
+            (void)json_array_remove(mirrors, i);
     }
     return true;
 }

@@ -107,7 +107,7 @@ static size_t list_mirrors(struct restore_site *site, const json_t *mirrors)
         if (site->no_mirrors)
             restore_site_omit(site, "the mirror %s: --no-mirrors", name);
         else if (strchr(name, '@') != NULL)
-            cli_complain(site->common, "another cluster runs the mirror %s; use \"sluice mirror resume\" there", name);
+            restore_site_omit(site, "the mirror %s: another cluster runs it; use \"sluice mirror resume\" there", name);
         else
             count++;
     }

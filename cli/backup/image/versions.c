@@ -19,6 +19,7 @@
 struct download {
     const struct cli_common *common;
     const json_t *map; /* the image's */
+    const struct image_chain *chain;
     uint8_t id[BACKUP_ID_BYTES];
     FILE *out;
     struct backup_stream stream;
@@ -62,6 +63,15 @@ static void add_selectors(json_t *content, const json_t *map)
 
 /* --- The copy --- */
 
+/* The restore lifts those that an earlier run has brought. */
+static json_t *quotas_of(const struct image_chain *chain)
+{
+    json_t *all = cli_must(json_array());
+    for (size_t i = 0; i < chain->length; i++)
+        (void)json_array_extend(all, json_object_get(json_object_get(chain->images[i].facts, "map"), "quotas"));
+    return all;
+}
+
 static bool write_block(struct download *self, const struct backup_block *block, const void *body, size_t size)
 {
     const struct backup_block head = backup_block_make(block->kind, self->id, block->number, body, size, block->count);
@@ -86,6 +96,7 @@ static bool take_block(void *arg, const struct backup_block *block, const uint8_
     backup_id_text(self->id, id);
     (void)json_object_set_new(begin, "id", json_string(id));
     add_selectors(json_object_get(begin, "content"), self->map);
+    (void)json_object_set_new(begin, "image_quotas", quotas_of(self->chain));
     backup_lambdas_start(&self->lambdas, begin);
     char *text = cli_must(json_dumps(begin, JSON_COMPACT));
     const bool good = write_block(self, block, text, strlen(text));
@@ -146,8 +157,10 @@ static int copy_images(const struct image_versions *self, const struct image_cha
     const json_t *facts = chain->images[length - 1].facts;
     const bool is_last = length == chain->length;
     const bool history = is_last && (self->objects || (self->at != 0 && self->at < backup_time(facts, "at_ns")));
-    struct download copy = {
-        .common = &self->scratch->store, .map = json_object_get(facts, "map"), .progress.verb = "copied"};
+    struct download copy = {.common = &self->scratch->store,
+                            .map = json_object_get(facts, "map"),
+                            .chain = chain,
+                            .progress.verb = "copied"};
     struct bytes query = {0};
     memcpy(copy.id, chain->images[0].first.data + offsetof(struct backup_block, id), sizeof(copy.id));
     cli_must_status(bytes_printf(&query, "/v1/backup?image=false&history=%s&lambdas=%s", history ? "true" : "false",

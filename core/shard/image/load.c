@@ -104,9 +104,12 @@ static bool visit(void *arg, const struct version *version)
     struct search *self = arg;
     struct image__host *image = &self->host->image;
     if (version->time > self->time_ns) {
-        (void)snprintf(
-            self->refusal, REFUSAL_BYTES, "the store has data%s, such as \"%.*s\"; restore into an empty store",
-            self->time_ns != 0 ? " that is not from the backup" : "", (int)MIN(version->key_size, 200), version->key);
+        const struct map *map = self->host->env.map == NULL ? NULL : self->host->env.map(self->host->env.arg);
+        const char *other = map != NULL && map->history.restore.first[0] != '\0' ? " from another backup" : "";
+        (void)snprintf(self->refusal, REFUSAL_BYTES,
+                       "the store has data%s, such as \"%.*s\"; restore into an empty store",
+                       self->time_ns != 0 ? " that is not from the backup" : other, (int)MIN(version->key_size, 200),
+                       version->key);
         self->status = SLUICE_CONFLICT;
     } else if (host__now(self->host) > self->until_ns) {
         memcpy(image->checked_key, version->key, version->key_size);

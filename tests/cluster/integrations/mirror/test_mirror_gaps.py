@@ -180,12 +180,8 @@ def test_restarts_lose_only_volatile_objects_and_a_restored_target_resumes(tmp_p
             assert (set(target.values(mirror.into)), mirror.status()["gap_count"]) == ({"k"}, 1)
         restored.cli("restore", tmp_path / "backup")
         with Mirror("farm", source, restored, "to") as mirror:
-            if backup_kind:  # only an image has the target's end of the mirror, and so knows where to continue
-                assert mirror.try_add().status == 409
-            mirror.add(resume=bool(backup_kind))
-            assert mirror.times()["k"] == times
+            assert mirror.try_add().status == 409
             mirror.add(resume=True)
-            times.append(mirror.put("k"))
             assert mirror.times()["k"] == times
             assert set(restored.values(mirror.into)) == {"k"}
         with Mirror("onward", restored, target, "to") as onward:

@@ -8,7 +8,7 @@ import sluice
 from corruption import corrupt_value
 from history_kit import history, pool, watched
 from mirror_sites import Mirror, Site
-from sluice_cli import AS_COPY
+from sluice_cli import AS_COPY, FAILURE
 
 
 @pytest.mark.parametrize("size", [5000, pytest.param(65 << 20, marks=pytest.mark.deep)])
@@ -28,8 +28,8 @@ def test_a_corrupt_value_costs_only_itself(tmp_path, size):
         with Site() as imaged:
             for site, *command in (source, "backup"), (source, "backup", "--verify"), (imaged, "restore"):
                 assert "lacks 1 value that no replica could read" in site.cli(*command, tmp_path / "image", status=1).stderr
-            statuses = [[site.ask("GET", f"objects/farm/k?at={at}").status for at in times] for site in (source, imaged)]
-            assert statuses == [[200, 500, 200]] * 2
+            assert [imaged.ask("GET", f"objects/farm/k?at={at}").body for at in times[::2]] == [b"first", b"third"]
+            imaged.cli("get", "farm/k", "--version", 2, "-o", tmp_path / "lost", status=FAILURE)
         mirror.add()
         assert mirror.times() == {"k": times[::2]}
         assert [(gap["pools"], gap["lost"]) for gap in mirror.status()["gaps"]] == [([""], "farm/k")]

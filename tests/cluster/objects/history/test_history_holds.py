@@ -104,7 +104,9 @@ def test_restored_holds_last_through_retention_a_restart_and_the_next_backup(sou
 def test_holds_that_are_left_out_are_listed(source, backup_kind):
     with Site() as target:
         assert "the hold hold0: --no-holds" in target.cli("restore", "--no-holds", "-", input=stream(source, *backup_kind)).stderr
-        assert retained(target, KEYS) == retained(source, KEYS)
+        # A restored image keeps the tombstone of this key for no hold, so its retention may have removed that already.
+        keys = [key for key in KEYS if backup_kind or key != "last/deleted"]
+        assert retained(target, keys) == retained(source, keys) and target.ask("GET", "objects/last/deleted").status == 404
         assert target.ok("GET", "holds")["holds"] == []
         check(target, [], source.written)
 

@@ -7,6 +7,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from harness import BUILD, Cluster, Empty
+from sluice_cli import AS_COPY
 
 RELAY = BUILD.resolve() / "lambdas/relay.so"
 
@@ -131,7 +132,7 @@ def test_an_edit_stays_if_the_record_has_no_digest(store, apply):
     assert apply(site % 1).stdout == "0 changed, 1 unchanged\n" and store.http().get("threshold").body == b"7"
 
 
-@pytest.mark.parametrize("history", [(), ("--no-history",)], ids=["history", "present"])
+@pytest.mark.parametrize("history", [(AS_COPY,), ("--no-history",)], ids=["history", "present"])
 def test_after_a_restore_only_what_a_file_wrote_is_overwritten(tmp_path, history):
     keys = "untouched", "put", "patched", "relabelled", "rolled-back"
 

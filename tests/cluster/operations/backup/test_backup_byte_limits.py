@@ -2,6 +2,7 @@
 
 import pytest
 from history_kit import hasty, history, pool
+from sluice_cli import AS_COPY
 from waiting import wait_for
 
 
@@ -15,11 +16,11 @@ def wait_until_kept(site, first, last):
 
 
 @pytest.mark.parametrize("retention", [{"bytes": 105_000}, pytest.param({"max_bytes": 115_000}, marks=pytest.mark.deep)], ids=["bytes", "max_bytes"])
-def test_restored_history_stays_as_far_as_it_fits(tmp_path, retention, backup_kind):
+def test_restored_history_stays_as_far_as_it_fits(tmp_path, retention):
     with hasty("--root-shards", "1") as source, hasty("--root-shards", "1") as target:
         pool(source, "cams")
         write(source, 30)
-        source.cli("backup", *backup_kind, tmp_path)
+        source.cli("backup", AS_COPY, tmp_path)
         target.cli("restore", tmp_path)
         target.ok("PATCH", "pools/cams", {"retention": retention})
         wait_until_kept(target, 20, 30)

@@ -119,6 +119,7 @@ def test_a_store_with_data_is_refused_before_the_first_write(chain):
         assert "has data" in store.fails("restore", folder), "a tombstone counts"
 
 
+@pytest.mark.parametrize("chain", [("--no-history",)], ids=["copy"], indirect=True)
 def test_a_restore_continues_only_forward_and_only_until_a_client_writes(chain, tmp_path):
     folder, good = chain
     full, incremental = (path.read_bytes() for path in sorted(folder.glob("*.sluice")))
@@ -133,6 +134,24 @@ def test_a_restore_continues_only_forward_and_only_until_a_client_writes(chain, 
         assert store.contents() == {"plan": "mistake", "litter": "mistake"}
         assert "later time" in store.fails("restore", "--at", good, folder)
         assert "later time" in store.fails("restore", "-", data=full)
+        store.backup(tmp_path)
+        assert "from another backup" in store.fails("restore", tmp_path)
+        store.put("new", "x")
+        assert '"new"' in store.fails("restore", folder)
+
+
+@pytest.mark.parametrize("chain", [()], ids=["image"], indirect=True)
+def test_a_restore_of_images_continues_with_the_whole_chain_until_a_client_writes(chain, tmp_path):
+    folder, good = chain
+    full, incremental = (path.read_bytes() for path in sorted(folder.glob("*.sluice")))
+    with Store() as store:
+        assert "reaches that time" in store.fails("restore", "--at", time.time_ns(), "-", data=full)
+        store.works("restore", "--at", good, "-", data=full + incremental)
+        assert "whole chain" in store.fails("restore", "-", data=incremental)
+        assert store.contents() == {"plan": "good"}
+        store.works("restore", folder)
+        assert "later time" in store.fails("restore", "--at", good, folder)
+        assert store.contents() == {"plan": "mistake", "litter": "mistake"}
         store.backup(tmp_path)
         assert "from another backup" in store.fails("restore", tmp_path)
         store.put("new", "x")

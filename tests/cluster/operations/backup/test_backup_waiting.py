@@ -252,6 +252,10 @@ def install_fan_in(store, folder, timeout, *options):
         install(store, folder, side, target=side)
 
 
+def await_values(store, key, count):
+    store.wait_for(lambda: len(values(store, key)) >= count, 60, f"{key} lacks versions", show=lambda: values(store, key))
+
+
 def await_handled(store, name, count):
     store.wait_for(lambda: (now := status(store, name))["events"] >= count and not now["queued"], 60, f"{name} has work left")
 
@@ -280,10 +284,11 @@ def test_unfinished_fan_ins_complete_once_also_after_a_second_backup(source, tar
         for each in target, third:
             for name in "join", "right":
                 each.works("lambda", "enable", name)
+            await_values(each, "out/a", 4)
             await_handled(each, "join", 7)
             assert sorted(values(each, "out/a")) == ["000", "111", "222", "333"], status(each, "join")
             state = each.client.call("GET", "/v1/objects?prefix=_sluice/state/").json["objects"]
-            assert [item["key"].rsplit("/", 1)[1] for item in state if "/i/" in item["key"]] == ["pauses"]
+            assert [item["key"].rsplit("/", 1)[1] for item in state if "/i/" in item["key"]] == ["pauses"] * (source.build != BUILD)
 
 
 LISTED = """
@@ -315,6 +320,7 @@ def test_unfinished_lists_get_their_own_results_after_a_restore(source, target, 
     assert "fan-in" not in restore(target, tmp_path / "b")
     for name in "classify", "join":
         target.works("lambda", "enable", name)
+    await_values(target, "out/a", 4)
     await_handled(target, "join", 7)
     assert sorted(values(target, "out/a")) == ["0", "1,1", "2,2,2", "3,3,3,3"], status(target, "join")
 
@@ -562,8 +568,9 @@ def test_a_backfill_that_waits_for_another_continues_too(source, target, tmp_pat
     source.cli("backup", tmp_path / "b")
     broken.unlink()
     restore_waiting(target, source, tmp_path / "b", 2)
+    target.wait_for(lambda: set(values(target, "out/a")) == {"1", "3"}, 60, "a backfill does not continue")
     await_handled(target, "copy", 2)
-    assert target.client.get("out/a").body == b"3" and set(values(target, "out/a")) == {"1", "3"}
+    assert target.client.get("out/a").body == b"3"
 
 
 @pytest.mark.long
@@ -625,7 +632,7 @@ def test_a_copy_of_versions_says_that_it_has_no_waiting_events_and_adds_no_histo
     disable(store, "copy")
     for value in "an old value", "2":
         store.put("in/a", value)
-    assert "lacks the waiting events" in store.cli("backup", "--no-history", tmp_path / "b").stderr
+    assert "lacks the work in progress of lambdas" in store.cli("backup", "--no-history", tmp_path / "b").stderr
     assert b"an old value" not in stream_of(tmp_path / "b")
     assert "the backlog of the lambda copy" in restore(target, tmp_path / "b")
     target.works("lambda", "enable", "copy")

@@ -7,6 +7,7 @@ import pytest
 import sluice
 from inputs_kit import Inputs
 from mirror_sites import Site
+from sluice_cli import AS_COPY
 from waiting import wait_for
 
 
@@ -37,26 +38,37 @@ def target():
         yield cluster
 
 
-@pytest.mark.parametrize("maker", ["command", "rest"])
+@pytest.mark.parametrize("maker", ["image", "command", "rest"])
 def test_expectations_and_inputs_come_back(source, target, tmp_path, maker):
-    if maker == "command":
-        source.cli("backup", tmp_path)
+    is_image = maker == "image"
+    if maker != "rest":
+        source.cli("backup", *[AS_COPY] * (not is_image), tmp_path)
     else:
-        (tmp_path / "site.sluice").write_bytes(source.http().call("GET", "/v1/backup").body)
-    assert "restored 2 expectations and 3 inputs" in target.cli("restore", tmp_path).stderr
+        (tmp_path / "site.sluice").write_bytes(source.http().call("GET", "/v1/backup?image=false").body)
+    assert ("restored 2 expectations and 3 inputs" in target.cli("restore", tmp_path).stderr) != is_image
     with sluice.Client(source.url) as before, sluice.Client(target.url) as client:
         assert client.list_expectations() == before.list_expectations()
         wanted = {"backups/farm": ("backup", "ok"), "cams/gate": ("camera", "silent"), "farm/scales/north": ("sensor", "ok"),
                   "farm/scales/retired": ("sensor", "dismissed")}
+        if is_image:
+            wanted["jobs/retired"] = ("job", "dismissed")
         wait_for(lambda: states(client) == wanted, show=lambda: states(client))
         assert client.list_inputs("backups/")[0]["every_ms"] == 25 * 3600_000
-        assert client.list_inputs("cams/")[0]["error"] == "no heartbeat since the restore"
+        assert client.list_inputs("cams/")[0].get("error") == (None if is_image else "no heartbeat since the restore")
         client.heartbeat("cams/gate", "1h", kind="camera")
         wait_for(lambda: Inputs(target.http().port).notices("notices/cams/gate")[-2:] == ["silent", "ok"])
 
 
-def test_what_the_store_has_stays_and_options_leave_out_the_rest(source, target, tmp_path):
+def test_an_image_without_its_inputs_reports_no_silence(source, target, tmp_path):
     source.cli("backup", tmp_path)
+    assert "the inputs and expectations: --no-inputs" in target.cli("restore", "--no-inputs", tmp_path).stderr
+    with sluice.Client(target.url) as client:
+        assert client.list_expectations() == []
+        wait_for(lambda: {state for _, state in states(client).values()} == {"dismissed"}, show=lambda: states(client))
+
+
+def test_what_the_store_has_stays_and_options_leave_out_the_rest(source, target, tmp_path):
+    source.cli("backup", AS_COPY, tmp_path)
     with sluice.Client(target.url) as client:
         assert "the inputs and expectations: --no-inputs" in target.cli("restore", "--no-inputs", tmp_path).stderr
         assert (client.list_expectations(), client.list_inputs()) == ([], [])
