@@ -30,7 +30,8 @@ def chain(request, tmp_path_factory):
 def test_a_restored_or_new_store_does_not_continue_the_old_chain(chain, tmp_path):
     folder, good = chain
     manifest = sorted(folder.glob("*.json"))[-1]
-    released_token = "-".join(json.loads(manifest.read_text())["next"].split("-")[:2])
+    token = json.loads(manifest.read_text())["next"]
+    released_token = token if token.startswith("image-") else "-".join(token.split("-")[:2])
     with Store() as store:
         assert "another history" in store.fails("backup", "--since", folder, tmp_path)
         store.works("restore", "--at", good, folder)
