@@ -6,6 +6,8 @@
 #include "client/image/image.h"
 #include "tests/sim/images/images.h"
 
+constexpr uint32_t CALM_CUTS_MAX = 8; /* two, and one for each change of a leader */
+
 static struct {
     struct sim_chain *chain;
     struct sim_user user;
@@ -15,7 +17,8 @@ static struct {
     json_t *map;       /* of the latest MAP block */
     uint64_t began_at; /* sim.now at the image's first request */
     bool awaits_part;
-    uint64_t turn; /* only the latest timer counts */
+    uint32_t calm_cuts; /* of this writer, since the faults have stopped */
+    uint64_t turn;      /* only the latest timer counts */
 } backups;
 
 static uint64_t draw(uint64_t below)
@@ -35,6 +38,7 @@ static void break_off(void)
     if (backups.writer != nullptr)
         image_writer_destroy(backups.writer);
     backups.writer = nullptr;
+    backups.calm_cuts = 0;
     backups.awaits_part = false;
 }
 
@@ -93,6 +97,8 @@ static void take_block(const struct backup_block *block, const char *body)
         free(backups.mark);
         backups.mark = strndup(body, block->body_size);
     } else if (block->kind == BACKUP_MAP) {
+        if (sim.healing && ++backups.calm_cuts > CALM_CUTS_MAX)
+            sim_fail("liveness: an image keeps losing the tails of its sealed shards, without any fault");
         json_decref(backups.map);
         backups.map = json_loadb(body, block->body_size, 0, nullptr);
     } else if (block->kind == BACKUP_END) {
