@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "api/sluice_time.h"
+#include "client/admin/mirror.h"
 #include "core/base/clock.h"
 #include "protocol/event_time/late.h"
 
@@ -138,4 +139,10 @@ void times_warn_if_left_out(struct service_call *call, const struct sluice_answe
     (void)snprintf(text, sizeof(text), "the aggregate leaves out %llu late reading%s; " LATE_REMEDY, count,
                    count == 1 ? "" : "s");
     add_warning(call, text);
+}
+
+bool times_precedes_restore(const struct service_call *call, const struct sluice_object *object)
+{
+    const struct map *map = sluice__map(call->service->client);
+    return object->restored || (map != NULL && object->time_ns <= map->history.restore.until_ns);
 }

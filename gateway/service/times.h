@@ -32,4 +32,7 @@ void times_warn_if_late(struct service_call *call, const struct sluice_answer *a
 /* The same if a page of aggregates leaves late readings out. */
 void times_warn_if_left_out(struct service_call *call, const struct sluice_answer *answer);
 
+/* Did a restore bring this version? Only those of a copy of versions are marked. It refuses nothing. */
+bool times_precedes_restore(const struct service_call *call, const struct sluice_object *object);
+
 #endif

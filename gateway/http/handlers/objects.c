@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/admin/mirror.h"
 #include "core/base/panic.h"
 #include "gateway/http/common/labels.h"
 #include "gateway/http/handlers/copy.h"
@@ -647,8 +646,7 @@ static unsigned precondition(const struct request *request, const struct sluice_
     struct parse_etags etags;
     int64_t seconds, modified = (int64_t)(object->time_ns / NS_PER_S);
     /* A restore takes a key back to an older version, so the client's later date may be that of a lost one. */
-    const struct map *map = sluice__map(request->call.service->client);
-    bool rewound = object->restored || (map != NULL && object->time_ns <= map->history.restore.until_ns);
+    bool rewound = times_precedes_restore(&request->call, object);
     if (headers->if_match != NULL) {
         if (!parse_etags(headers->if_match, &etags) ||
             !parse_etags_match(&etags, object->epoch, object->version, false))
