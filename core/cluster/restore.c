@@ -165,7 +165,16 @@ static enum sluice_status adopt(struct edit *edit, struct map *map, bool keeps_p
 
 /* --- The steps --- */
 
-/* A store that an image of the same chain has filled has nothing of its own. One that took its versions may have. */
+static bool has_live_mirror(const struct map *map)
+{
+    for (size_t i = 0; i < map->mirror_count; i++)
+        if (!mirror_is_paused(&map->mirrors[i]))
+            return true;
+    return false;
+}
+
+/* A store that an image of the same chain has filled has nothing of its own, until either cluster resumes a mirror.
+ * One that took the image's versions may have. */
 static enum sluice_status close_store(struct edit *edit)
 {
     struct map *own = edit->next;
@@ -174,7 +183,7 @@ static enum sluice_status close_store(struct edit *edit)
     const enum sluice_status status =
         read_id(edit, "first", first) ? read_map(edit, omitted_of(edit), &map) : SLUICE_OK;
     if (map != NULL && restore__has_nodes(edit, map) &&
-        ((own->image.at_ns != 0 && strcmp(own->history.restore.first, first) == 0) ||
+        ((own->image.at_ns != 0 && strcmp(own->history.restore.first, first) == 0 && !has_live_mirror(own)) ||
          restore__drops_nothing(edit, map))) {
         own->image.phase = MAP_IMAGE_CLOSED;
         own->image.since = own->epoch + 1;

@@ -221,6 +221,7 @@ enum sluice_status lambda_host_apply_map(struct lambda_host *self, const struct 
     bool changed = false;
     atomic_store(&self->delivery.level, map->level);
     atomic_store(&self->restored, map->history.restore.until_ns);
+    atomic_store(&self->copied, map_image_copied_ns(map));
     atomic_store(&self->delivery.map_stamp, run_map_stamp(map_stamp_generation(map), map->epoch));
     bundle_cache_follow(self->bundles, map);
     struct map *pools = map->lambda_count > 0 ? lambda__pools_copy(map) : NULL;

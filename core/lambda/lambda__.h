@@ -316,6 +316,7 @@ struct lambda_host {
     pthread_mutex_t report_lock;
 
     _Atomic uint64_t restored; /* versions up to this time are from a backup */
+    _Atomic uint64_t copied;   /* map_image_copied_ns: only tags identify the origins up to this time */
 
     struct bundle_cache *bundles;
     struct lambda__scheduler *scheduler; /* NULL: the env has no timers */

@@ -64,7 +64,7 @@ static int scan_range(struct sluice_context *context, const struct run_origin *o
 {
     struct lambda_call call = context->call;
     /* A restored origin has a new place in the logs, so only its tag identifies it. */
-    call.cut_needs_tags = origin->time <= atomic_load(&context->host->restored);
+    call.cut_needs_tags = origin->time <= atomic_load(&context->host->copied);
     call.cut_time = origin->time - call.cut_needs_tags;
     call.cut_origin = origin->id;
     const struct lambda_query query = {.kind = LAMBDA_QUERY_RANGE,
@@ -284,7 +284,7 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
     if (result == 0)
         result = timeout == NULL ? input_came(context, &inputs, &timer, view)
                                  : timeout_came(context, &inputs, timeout, view);
-    if (result == SLUICE_LAMBDA_GONE && origin->time <= atomic_load(&context->host->restored))
+    if (result == SLUICE_LAMBDA_GONE && origin->time <= atomic_load(&context->host->copied))
         (void)snprintf(context->error, sizeof(context->error),
                        "the restored inputs of the fan-in are incomplete: the backup lacked their history or origins, "
                        "or retention has dropped them");

@@ -151,8 +151,9 @@ def test_a_restore_of_images_continues_with_the_whole_chain_until_a_client_write
         assert "whole chain" in store.fails("restore", "-", data=incremental)
         assert store.contents() == {"plan": "good"}
         store.works("restore", folder)
-        assert "later time" in store.fails("restore", "--at", good, folder)
         assert store.contents() == {"plan": "mistake", "litter": "mistake"}
+        store.works("restore", "--at", good, folder)
+        assert store.contents() == {"plan": "good"}
         store.backup(tmp_path)
         assert "from another backup" in store.fails("restore", tmp_path)
         store.put("new", "x")

@@ -49,8 +49,7 @@ def test_a_target_keeps_the_keys_that_its_restored_source_lacks(tmp_path, direct
         edge.cli("restore", tmp_path)
         owner.cli("mirror", "resume", "up")
         assert mirrored() == {"before", "between"}
-        assert ("1 paused mirror" in edge.cli("restore", tmp_path).stderr) == (owner is edge)  # it starts over
-        owner.cli("mirror", "resume", "up")
+        assert ("already runs it" in edge.cli("restore", tmp_path).stderr) == (owner is edge)
 
         edge.delete("farm/before")
         edge.ok("PUT", "pools/farm/barn", {"shards": 1})
