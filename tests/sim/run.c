@@ -429,11 +429,15 @@ void sim_swarm_heal(void)
 
 void sim_swarm_end(void)
 {
-    const uint64_t span = sim.images_run ? HEAL_NS / 20 : HEAL_NS;
+    const uint64_t span = sim.images_run ? HEAL_NS / 20 : HEAL_NS, healed = sim.now;
     uint64_t before = sim.totals.acknowledged;
     /* Where each value is a large one and messages pass each other, a full window takes its time. */
     for (uint64_t spent = 0; spent < HEAL_TIMES * HEAL_NS && sim.totals.acknowledged == before; spent += span)
         sim_run_for(span);
+    /* A move has as long as in the other runs. */
+    for (uint32_t group = 0; sim.images_run && group <= sim.group_count; group++)
+        while (sim_moving(group) && sim.now < healed + HEAL_NS)
+            sim_run_for(span);
     if (sim.totals.acknowledged == before)
         outwait_keys();
     if (sim.totals.acknowledged == before)
