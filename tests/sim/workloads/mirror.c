@@ -83,6 +83,8 @@ static void open_end(struct sluice_client *client, bool target, bool *opened)
     json_t *change = json_pack("{s:s, s:{s:s, s:s, s:s, s:b, s:i, s:I, s:I}}", "change", "mirror_put", "end", "name",
                                target ? "in" : "out", "prefix", "copy/", "peer_prefix", "far/", "target", target, "id",
                                target, "hold_ns", (json_int_t)1 << 60, "hold_bytes", (json_int_t)1 << 40);
+    if (sim.images_run) /* a restore keeps only the ends that this cluster runs */
+        json_object_set_new(json_object_get(change, "end"), "remote", json_object());
     sluice__map_change(client, &call, change, on_answer, opened);
 }
 
