@@ -6,7 +6,7 @@
 #include "client/image/image.h"
 #include "tests/sim/images/images.h"
 
-constexpr uint32_t CALM_CUTS_MAX = 8; /* two, and one for each change of a leader */
+constexpr uint32_t CALM_CUTS_MAX = 8; /* without an election, which can cost two more seals with two cuts each */
 
 static struct {
     struct sim_chain *chain;
@@ -18,6 +18,7 @@ static struct {
     uint64_t began_at; /* sim.now at the image's first request */
     bool awaits_part;
     uint32_t calm_cuts; /* of this writer, since the faults have stopped */
+    uint64_t elections; /* at the last cut */
     uint64_t turn;      /* only the latest timer counts */
 } backups;
 
@@ -97,6 +98,9 @@ static void take_block(const struct backup_block *block, const char *body)
         free(backups.mark);
         backups.mark = strndup(body, block->body_size);
     } else if (block->kind == BACKUP_MAP) {
+        if (backups.elections != sim.totals.elections)
+            backups.calm_cuts = 0;
+        backups.elections = sim.totals.elections;
         if (sim.healing && ++backups.calm_cuts > CALM_CUTS_MAX)
             sim_fail("liveness: an image keeps losing the tails of its sealed shards, without any fault");
         json_decref(backups.map);
