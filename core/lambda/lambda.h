@@ -156,6 +156,7 @@ struct lambda_watermark {
 /* As struct map_timing. */
 struct lambda_timing {
     uint64_t lateness_ns;
+    uint64_t map_stamp; /* of the map that says so; 0: unknown */
     bool has_sources;
     char prefix[WIRE_KEY_BYTES_MAX + 1];
 };

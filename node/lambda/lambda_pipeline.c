@@ -144,6 +144,7 @@ static void read_timing(struct sluice_client *client, struct inner_call *call)
     if (host != NULL) {
         const struct map_timing found = map_key_timing(host, self->name, strlen(self->name));
         out->lateness_ns = found.lateness_ns;
+        out->map_stamp = run_map_stamp(map_stamp_generation(map), map->epoch);
         out->has_sources = found.sources != NULL;
         (void)snprintf(out->prefix, sizeof(out->prefix), "%s", found.prefix);
     }

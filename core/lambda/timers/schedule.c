@@ -43,8 +43,9 @@ struct pending {
     uint64_t revision;
     uint64_t wake_ns;  /* wall clock; 0: the version ends the timer */
     uint64_t final_at; /* of a window that awaits sources: see windows_final_at; 0: not known yet */
-    uint64_t start;    /* of a window; otherwise UINT64_MAX */
-    size_t place;      /* in the heap */
+    struct window_timing timing;
+    uint64_t start; /* of a window; otherwise UINT64_MAX */
+    size_t place;   /* in the heap */
     size_t key_size, value_size;
     char bytes[]; /* key, value */
 };
@@ -283,7 +284,8 @@ static struct lambda_state_write write_of(const struct lambda__schedule *self, s
 static uint64_t retry_time(uint64_t due, uint64_t now)
 {
     uint64_t pause = RETRY_NS + (now > due ? now - due : 0) / 4;
-    return now + (pause < RETRY_MAX_NS ? pause : RETRY_MAX_NS);
+    /* Timers that wait for long share their wake-ups. */
+    return pause < RETRY_MAX_NS ? now + pause : (now + RETRY_MAX_NS) / RETRY_NS * RETRY_NS;
 }
 
 /* Must a window still wait for its pool's sources, or for the lambdas that feed it? If not, it fires after `*after`,
@@ -293,7 +295,7 @@ static bool awaits_inputs(struct lambda__schedule *self, struct pending *pending
 {
     if (lambda__window_awaits_sources(window)) {
         if (pending->final_at == 0)
-            pending->final_at = windows_final_at(self->lambda->host, window->key, window->head.due);
+            pending->final_at = windows_final_at(self->lambda->host, window->key, window->head.due, &pending->timing);
         if (pending->final_at == 0)
             return true;
         *after = window->head.due = MAX(window->head.due, pending->final_at);

@@ -37,14 +37,13 @@ static struct pool_windows *find(struct lambda_host *host, const char *prefix)
     return *link;
 }
 
-static uint64_t by_sources(struct lambda_host *host, const char *prefix, uint64_t event_time)
+static uint64_t by_sources(struct lambda_host *host, struct pool_windows *pool, uint64_t event_time)
 {
     uint64_t final_at = 0;
     pthread_mutex_lock(&host->lock);
-    struct pool_windows *pool = find(host, prefix);
-    if (pool != NULL && pool->event_time >= event_time) {
+    if (pool->event_time >= event_time) {
         final_at = pool->final_at;
-    } else if (pool != NULL) {
+    } else {
         if (pool->first == 0 || event_time < pool->first) {
             pool->first = event_time;
             sem_post(&host->watermarks_wake);
@@ -56,14 +55,28 @@ static uint64_t by_sources(struct lambda_host *host, const char *prefix, uint64_
     return final_at;
 }
 
-uint64_t windows_final_at(struct lambda_host *host, const char *key, uint64_t end)
+static bool read_timing(struct lambda_host *host, const char *key, struct window_timing *out)
 {
     const struct lambda_env *env = &host->options.env;
-    struct lambda_timing timing;
+    struct lambda_timing timing = {0};
     if (env->timing(env->arg, key, &timing) != SLUICE_OK)
+        return false;
+    pthread_mutex_lock(&host->lock);
+    struct pool_windows *pool = timing.has_sources ? find(host, timing.prefix) : NULL;
+    pthread_mutex_unlock(&host->lock);
+    *out = (struct window_timing){.map_stamp = timing.has_sources && pool == NULL ? 0 : timing.map_stamp,
+                                  .lateness_ns = timing.lateness_ns,
+                                  .pool = pool};
+    return true;
+}
+
+uint64_t windows_final_at(struct lambda_host *host, const char *key, uint64_t end, struct window_timing *timing)
+{
+    const bool holds = timing->map_stamp != 0 && timing->map_stamp >= atomic_load(&host->delivery.map_stamp);
+    if (!holds && !read_timing(host, key, timing))
         return 0;
     const uint64_t now = clock_realtime_ns();
-    if (now > end && now - end >= timing.lateness_ns)
-        return end + timing.lateness_ns;
-    return timing.has_sources ? by_sources(host, timing.prefix, MAX(end, 2) - 1) : 0;
+    if (now > end && now - end >= timing->lateness_ns)
+        return end + timing->lateness_ns;
+    return timing->pool != NULL ? by_sources(host, timing->pool, MAX(end, 2) - 1) : 0;
 }

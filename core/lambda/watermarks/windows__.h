@@ -15,8 +15,15 @@ struct pool_windows {
 void pool_windows_pass(struct pool_windows *self, const struct lambda__passed *passed);
 void pool_windows_free(struct pool_windows *list);
 
+/* The timing of a waiting window's key. It holds until the map changes, so that waiting needs no other thread. */
+struct window_timing {
+    uint64_t map_stamp; /* 0: nothing is known */
+    uint64_t lateness_ns;
+    struct pool_windows *pool; /* NULL: it has no sources */
+};
+
 /* Any thread, without the lock. Returns a commit timestamp as of which the key's event times before `end` are final,
  * or 0 if they are not yet. */
-uint64_t windows_final_at(struct lambda_host *host, const char *key, uint64_t end);
+uint64_t windows_final_at(struct lambda_host *host, const char *key, uint64_t end, struct window_timing *timing);
 
 #endif

@@ -166,6 +166,17 @@ def test_a_window_closes_when_the_source_has_passed_its_end_and_not_before(store
     assert json.loads(value(store, f"{farm.name}/totals/scale")) == 3
 
 
+def test_a_waiting_window_follows_a_lower_lateness(store, tmp_path):
+    farm = Farm(store, tmp_path, raw=BRIDGE)
+    window = farm.window("raw/scale", "totals/scale")
+    farm.write("raw/scale", 7, farm.now() - 60 * S)
+    wait_status(store, window, lambda now: now["events"] == 1 and now["queued"] == 0)
+    time.sleep(0.6)  # the scheduler has looked at it by then
+    assert farm.client.get(f"{farm.name}/totals/scale").status == 404
+    store.cli("pool", "set", f"{farm.name}/raw", "--lateness", "1s")
+    assert json.loads(value(store, f"{farm.name}/totals/scale")) == 7
+
+
 @pytest.mark.deep
 def test_a_window_that_an_import_opens_waits_for_the_source_instead_of_the_lateness(store, tmp_path):
     farm = Farm(store, tmp_path, raw=BRIDGE)
