@@ -478,6 +478,8 @@ void fabric__wait_destroy(struct fabric *self);
 bool fabric__collect(struct fabric *self, uint64_t timeout_ns);
 enum sluice_status fabric__epoll_add(struct fabric *self, int fd, uint32_t events,
                                      struct fabric__source *source) SLUICE_MUST_CHECK;
+/* Must precede its close. A child process may have a copy of it, and the set would then still report its source. */
+void fabric__epoll_remove(struct fabric *self, int fd);
 /* Sets LINK__TIMER and activates the link at that time; 0: never. */
 void fabric__set_timer(struct fabric_link *link, uint64_t at);
 /* Poll runs fabric__timers_run at that time at the latest. */

@@ -135,6 +135,12 @@ enum sluice_status fabric__epoll_add(struct fabric *self, int fd, uint32_t event
     return errno == ENOMEM || errno == ENOSPC ? SLUICE_MEMORY : SLUICE_INVALID;
 }
 
+void fabric__epoll_remove(struct fabric *self, int fd)
+{
+    if (fd >= 0)
+        (void)epoll_ctl(self->epoll_fd, EPOLL_CTL_DEL, fd, NULL);
+}
+
 enum sluice_status fabric__wait_create(struct fabric *self)
 {
     self->epoll_fd = epoll_create1(EPOLL_CLOEXEC);

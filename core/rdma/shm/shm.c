@@ -521,6 +521,8 @@ static void shm_close(struct fabric_link *link)
         if (link->shm.peer.control)
             (void)!send_packet(link, &bye, sizeof(bye), NULL, 0);
     }
+    fabric__epoll_remove(link->fabric, link->fd);
+    fabric__epoll_remove(link->fabric, shm->pidfd);
     close_fd(&link->fd);
     close_fd(&shm->pidfd);
     shm__slot_give_back(link);

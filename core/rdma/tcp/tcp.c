@@ -171,6 +171,7 @@ static void connect_next(struct fabric_link *link, int last_error)
     while (tcp->next_address) {
         const struct addrinfo *at = tcp->next_address;
         tcp->next_address = at->ai_next;
+        fabric__epoll_remove(link->fabric, link->fd);
         close_socket(&link->fd);
         link->fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
         if (link->fd < 0) {
@@ -444,6 +445,7 @@ static void tcp_close(struct fabric_link *link)
     fabric__session_destroy(link->tcp.session);
     link->tcp.session = NULL;
     link->tcp.securing = false;
+    fabric__epoll_remove(link->fabric, link->fd);
     close_socket(&link->fd);
     tcp__drop_out(link);
     link->tcp.into = NULL;

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
@@ -251,8 +250,7 @@ static void verbs_close(struct fabric_link *link)
     struct fabric__verbs *verbs = &link->verbs;
     if (link->lane != 0 && link->accepted)
         verbs__seal(link); /* what it places from now on would not be read */
-    if (link->fd >= 0)
-        (void)epoll_ctl(link->fabric->epoll_fd, EPOLL_CTL_DEL, link->fd, NULL);
+    fabric__epoll_remove(link->fabric, link->fd);
     link->fd = -1;
     struct rdma_cm_id *id = verbs->id;
     struct rdma_event_channel *channel = verbs->channel;

@@ -193,8 +193,11 @@ static void device_close(struct verbs__device *device)
         verbs__destroyed(ibv_destroy_cq(cq->cq), "a completion queue");
         free(cq);
     }
-    if (device->channel)
+    fabric__epoll_remove(device->verbs->fabric, device->context->async_fd);
+    if (device->channel) {
+        fabric__epoll_remove(device->verbs->fabric, device->channel->fd);
         (void)ibv_destroy_comp_channel(device->channel);
+    }
     if (device->pd)
         (void)ibv_dealloc_pd(device->pd);
     (void)ibv_close_device(device->context);

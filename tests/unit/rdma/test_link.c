@@ -253,6 +253,42 @@ OVER_ALL(link, a_link_may_be_closed_within_its_own_message)
     peer_destroy(&right);
 }
 
+static unsigned watched_count(const struct fabric *fabric)
+{
+    char line[256];
+    unsigned count = 0;
+    (void)snprintf(line, sizeof(line), "/proc/self/fdinfo/%d", fabric_fd(fabric));
+    FILE *file = fopen(line, "re");
+    cr_assert_not_null(file);
+    while (fgets(line, sizeof(line), file) != NULL)
+        count += strncmp(line, "tfd:", 4) == 0;
+    (void)fclose(file);
+    return count;
+}
+
+static void keep_descriptors(const char *, int)
+{
+    (void)pause();
+}
+
+/* A sandbox has copies of the node's descriptors until its exec, and their events would name the freed link. */
+OVER_BOTH(link, a_closed_link_is_not_watched_while_a_child_has_its_descriptors)
+{
+    struct peer left = {0}, right = {0};
+    int ready;
+    peers_plain(&left, &right, scheme);
+    const unsigned before = watched_count(left.fabric);
+    const pid_t child = in_child(keep_descriptors, "", &ready);
+    fabric_link_close(left.link);
+    const unsigned with_child = watched_count(left.fabric);
+    child_kill(child, SIGKILL);
+    cr_assert_lt(with_child, before);
+    cr_assert_eq(with_child, watched_count(left.fabric));
+    (void)close(ready);
+    peer_destroy(&left);
+    peer_destroy(&right);
+}
+
 static void connect_back(struct peer *self, const struct fabric_event *event)
 {
     struct fabric_link *link;
