@@ -226,6 +226,14 @@ static bool can_go_on(const struct paxos *self, uint64_t voters)
     return members__quorum(self, &staying, sound);
 }
 
+/* Only a leader can get a volatile replica its vote, so a single voter that added one without it could never be elected
+ * again. */
+static bool may_add(const struct paxos *self, uint16_t node)
+{
+    return keeps_up(self, node) && (!self->options.memory_only || !self->followers[node].learner ||
+                                    can_go_on(self, self->members.voters | paxos_mask(node)));
+}
+
 bool paxos_next_members(const struct paxos *self, uint64_t *voters, uint64_t *instance)
 {
     uint64_t now = self->members.voters;
@@ -252,7 +260,7 @@ bool paxos_next_members(const struct paxos *self, uint64_t *voters, uint64_t *in
     uint16_t best = 0;
     for (uint64_t rest = paxos_learners(self); rest != 0 && count < PAXOS_REPLICAS_MAX; rest &= rest - 1) {
         uint16_t node = (uint16_t)__builtin_ctzll(rest);
-        if (keeps_up(self, node) && (best == 0 || self->followers[node].match > self->followers[best].match))
+        if (may_add(self, node) && (best == 0 || self->followers[node].match > self->followers[best].match))
             best = node;
     }
     if (best != 0) {
