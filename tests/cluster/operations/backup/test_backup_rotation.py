@@ -6,6 +6,8 @@ import time
 from backup_tools import Store
 from waiting import wait_for
 
+LEAD_S = 1  # the timestamps of a store that was just restored are ahead of the clock for less than this
+
 
 def kinds(folder):
     assert {each.stem for each in folder.glob("*.json")} == {each.stem for each in folder.glob("*.sluice")}
@@ -38,6 +40,7 @@ def test_it_keeps_whole_chains_and_gives_none_up_for_an_empty_store(tmp_path):
             assert f'"sluice restore {folder}" first' in replacement.fails("backup", *options, folder)
         assert sorted(folder.glob("*.sluice")) == kept and not list(folder.glob(".partial-[!1]*"))
         replacement.works("restore", folder)
+        time.sleep(LEAD_S)
         assert replacement.contents() == {"gate": "4"}
         replacement.works("backup", "--keep", "1", folder)
         assert kinds(folder) == ["full", "incremental", "incremental", "full"]
@@ -59,6 +62,7 @@ def test_the_chain_of_another_store_is_neither_pruned_nor_hidden(tmp_path):
             second.works("backup", "--keep", "1", "--full-every", "1ms", folder)
         assert foreign.exists() and kinds(folder) == ["full"] * 2
         assert f"{foreign} is of another store" in copy.cli("restore", folder).stderr
+        time.sleep(LEAD_S)
 
         second.backup(folder)
         assert "another store" in copy.fails("backup", folder), "the original lives on"
