@@ -50,16 +50,22 @@ static bool builds(const struct lambda_write *write)
 }
 
 /* Writes that may include each other must keep their order, which a conflict would change, so they take no guard. One
- * that follows a write which is becoming current becomes current too. */
+ * that follows a write which is becoming current becomes current too. Verdicts arrive in any order. */
 static void keep_order(struct effect *self)
 {
+    const uint64_t own = self->write->sequence;
     struct run_dated *last = run_past__dated(self->client, self->write->client, self->key_hash);
     self->precedence.guard = 0;
-    if (last != NULL && last->sequence != 0 && last->builds && last->key_hash == self->key_hash)
+    if (last == NULL)
+        return;
+    const bool under_way = last->sequence != 0 && last->current_since != 0 && last->key_hash == self->key_hash;
+    if (under_way && last->current_since <= own)
         self->precedence.verdict = PRECEDENCE_CURRENT;
-    if (last != NULL && self->precedence.verdict == PRECEDENCE_CURRENT)
-        *last = (struct run_dated){
-            .sequence = self->write->sequence, .key_hash = self->key_hash, .origin_time = UINT64_MAX, .builds = true};
+    if (self->precedence.verdict == PRECEDENCE_CURRENT)
+        *last = (struct run_dated){.sequence = under_way ? MAX(last->sequence, own) : own,
+                                   .key_hash = self->key_hash,
+                                   .origin_time = UINT64_MAX,
+                                   .current_since = under_way ? MIN(last->current_since, own) : own};
 }
 
 /* A verdict cannot see the writes that are under way. If the last of them becomes current, so may a later event's. */

@@ -25,7 +25,9 @@ struct run_dated {
     uint64_t sequence; /* 0: there is none */
     uint64_t key_hash;
     uint64_t origin_time, origin_event_time, event_time;
-    bool builds; /* it may build on earlier runs, and is becoming current; `origin_time` is then UINT64_MAX */
+    /* Not 0: this write and the ones since that sequence number may build on earlier runs, and are becoming current.
+     * `origin_time` is then UINT64_MAX. */
+    uint64_t current_since;
 };
 #define RUN_DATED_SLOTS 128U
 
