@@ -19,6 +19,7 @@ struct incoming {
     struct slice payload;
     const mosquitto_property *properties;
     uint64_t event_ns; /* 0: none */
+    uint16_t packet;   /* 0 with QoS 0 */
     const char *time_label;
     bool key_is_whole;
 };
@@ -125,17 +126,23 @@ static bool save_dead_letters(const struct ingest *self)
     return done;
 }
 
+static void drop_last(struct ingest *self)
+{
+    self->count--;
+    self->bytes -= self->puts[self->count].value.size + strlen(self->sources[self->count].topic);
+    put_deinit(&self->puts[self->count]);
+    free(self->sources[self->count].topic);
+}
+
 void ingest_discard(struct ingest *self)
 {
-    for (size_t i = 0; i < self->count; i++) {
-        put_deinit(&self->puts[i]);
-        free(self->sources[i].topic);
-    }
-    self->count = self->bytes = 0;
+    while (self->count > 0)
+        drop_last(self);
 }
 
 bool ingest_commit(struct ingest *self)
 {
+    const uint64_t began_ns = clock_monotonic_ns();
     bool done = puts_send(self->bridge, self->puts, self->count);
     for (const struct put *put = self->puts; put < self->puts + self->count; put++) {
         if (put->state != PUT_STORED)
@@ -150,6 +157,7 @@ bool ingest_commit(struct ingest *self)
     late_log_flush(&self->late, BRIDGE_LOG, false);
     done = done && save_dead_letters(self);
     ingest_discard(self);
+    self->repeats.busy_ns += clock_monotonic_ns() - began_ns;
     return done;
 }
 
@@ -182,7 +190,11 @@ static bool add_live(struct ingest *self, const struct incoming *message)
 {
     if (!message->key_is_whole && !save_long_topic(message))
         return false;
-    (void)append(self, message, "message");
+    struct put *put = append(self, message, "message");
+    if (repeats_take(&self->repeats, self->bridge->options.name, message->packet, put)) {
+        self->bridge->metrics.values[BRIDGE_REPEATS]++;
+        drop_last(self);
+    }
     return true;
 }
 
@@ -222,6 +234,7 @@ bool ingest_add(struct ingest *self, const struct mosquitto_message *message, co
                                 .topic = cli_text(&topic),
                                 .key = cli_text(&key),
                                 .key_is_whole = whole,
+                                .packet = message->qos > 0 ? (uint16_t)message->mid : 0,
                                 .payload = {message->payload, (size_t)message->payloadlen},
                                 .properties = properties};
     incoming.time_label = read_event_time(&incoming);

@@ -4,12 +4,13 @@
 
 #include <mosquitto.h>
 
-#include "cli/bridge/puts.h"
+#include "cli/bridge/repeats.h"
 #include "cli/common/service/late_log.h"
 
 struct ingest {
     struct bridge *bridge; /* set by the owner; the rest starts as zero */
     struct late_log late;
+    struct repeats repeats;
     size_t count, bytes;
     struct put puts[BRIDGE_IN_FLIGHT_MAX];
     struct {

@@ -14,6 +14,7 @@ static const struct {
     [BRIDGE_STORED_BYTES] = {"stored_bytes_total", "Payload bytes of the messages stored."},
     [BRIDGE_WITHOUT_TIME] = {"without_time_total", "Messages stored whose event time was missing or invalid."},
     [BRIDGE_LATE] = {"late_total", "Messages stored that came late, so that reads by event time ignore them."},
+    [BRIDGE_REPEATS] = {"repeats_total", "Messages skipped because they repeat a stored reading."},
     [BRIDGE_RETAINED_SKIPPED] = {"retained_skipped_total", "Retained messages that were not known to be new."},
     [BRIDGE_PUBLISHED] = {"published_total", "Changes that the broker has accepted."},
     [BRIDGE_THROTTLED] = {"throttled_total", "Attempts to publish that met the broker's rate limit or quota."},

@@ -198,7 +198,8 @@ void *subscriber_run(void *bridge)
     self.group->bridge = bridge;
     self.group_max = FIRST_GROUP_MAX;
     marker_init(&self.marker, broker);
-    while (broker_connect(broker)) {
+    /* Messages can come with the CONNACK, so they need the new number before that. */
+    for (; broker_connect(broker); self.group->repeats.connection++) {
         marker_reset(&self.marker);
         if (self.saved_filters != NULL && !broker->session_present) {
             broker->bridge->metrics.values[BRIDGE_SESSIONS_LOST]++;
