@@ -1142,6 +1142,7 @@ paths:
         - {name: until, in: query, description: "Required with `step`: the time up to which the run restores.", schema: {type: string}}
         - {name: final, in: query, description: "With `step`: refuse a store that was already restored to a time after `until`.", schema: {type: boolean, default: false}}
         - {name: token_id, in: query, description: "Restores this stored token instead of a block; the body is its `record` from the backup. Needs a token from the gateway's token file. `restored` is false if this cluster has revoked it. While the restore of an image is paused, the body `{}` removes the token.", schema: {type: string}}
+        - {name: known, in: query, description: "After a restore that went back in time: the time of the latest backup in its folder. The store may then back up to that folder.", schema: {type: string}}
         - {name: waiting, in: query, description: "After `step=end`: queues a page of the backup's waiting events for an installed lambda. docs/design/formats.md describes the body.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
       requestBody:

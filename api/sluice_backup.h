@@ -29,7 +29,8 @@ struct sluice_backup_state {
  *   "recorded": whether the cluster records histories,
  *   "history" and "changed": the store's history and the time of its last change, such as a pool removal,
  *   "cause": how that history began: "original", "founded", "restored" or "recovered",
- *   "restore": {"first", "current", "last", "until_ns"} as last given to sluice_restore_record,
+ *   "restore": {"first", "current", "last", "until_ns"} as last given to sluice_restore_record, and "known_ns", the
+ *     time of the latest backup in the folder of a restore that went back in time, or 0,
  *   "lambdas": {"lambdas", "graphs", "keys"} on request.
  * GONE, with the cause: the backup of since_ns cannot be continued. */
 void sluice_backup_state(struct sluice_client *client, const struct sluice_backup_state *request, sluice_done done,

@@ -140,6 +140,16 @@ uint64_t backup_earliest(const json_t *begin)
                                                                                          : backup_time(begin, "cut_ns");
 }
 
+uint64_t backup_known(const json_t *begin)
+{
+    const json_t *map = json_object_get(begin, "map");
+    const json_t *parent =
+        map != NULL ? json_object_get(map, "history") : json_object_get(json_object_get(begin, "content"), "origin");
+    const json_t *restore = json_object_get(parent, "restore");
+    const uint64_t known = backup_time(restore, "known_ns");
+    return known != 0 ? known : backup_time(restore, "until_ns");
+}
+
 /* An image that is cut short or corrupt there has no "next". It takes its place among the others by its start, and
  * fails only when it is used. */
 static void read_image_end(const struct backup_file *file, struct backup_link *link)
@@ -176,6 +186,7 @@ static bool read_link(const struct cli_common *common, const char *path, struct 
     bool good = backup_file_next(common, &file) == 1;
     if (good) {
         *out = (struct backup_link){.at = backup_time(file.begin, "at_ns"), .cut = backup_time(file.begin, "cut_ns")};
+        out->known = backup_known(file.begin);
         backup_id_text(file.block.id, out->id);
         snprintf(out->since, sizeof(out->since), "%s", backup_text(file.begin, "since"));
         out->begin = json_incref(file.begin);

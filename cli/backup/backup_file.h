@@ -40,13 +40,16 @@ uint64_t backup_time(const json_t *document, const char *name);
 bool backup_has_notes(const json_t *begin);
 /* The earliest time to which a chain that starts with this backup can be restored, at least in part. */
 uint64_t backup_earliest(const json_t *begin);
+/* If the backup's store was restored: the time of the latest backup that the restore knew. Otherwise 0. */
+uint64_t backup_known(const json_t *begin);
 
 struct backup_link {
     char *path;
     char id[BACKUP_ID_TEXT_BYTES], since[BACKUP_ID_TEXT_BYTES]; /* since: empty where it stands by itself */
     char last[BACKUP_ID_TEXT_BYTES]; /* what the next link continues: `id`, unless further images are appended */
     uint64_t at, cut;
-    json_t *begin; /* of an image: with the members of the file's last block, because only that has the time */
+    uint64_t known; /* backup_known of its first block */
+    json_t *begin;  /* of an image: with the members of the file's last block, because only that has the time */
     bool image;
 };
 /* What the paths hold, files or folders of them, by rising time: heap. False after a complaint; the

@@ -1,5 +1,6 @@
 #include "cli/backup/backup_owner.h"
 
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,49 +16,75 @@ static bool shares_history(const struct backup_link *link, const json_t *begin)
     return own != 0 ? own == other : link->at >= other;
 }
 
-bool *backup_owner_find(const struct backup_link *links, size_t count, const json_t *begin)
+bool *backup_owner_find(const struct backup_link *links, size_t count, const json_t *begin, uint64_t known)
 {
     bool *owned = cli_must(calloc(count + 1, sizeof(*owned)));
     uint64_t until = UINT64_MAX; /* a store that went on after its copy was restored has no successor from then on */
     while (begin != NULL) {
-        const json_t *earlier = NULL;
+        const struct backup_link *earlier = NULL;
         for (size_t i = 0; i < count; i++)
-            owned[i] = owned[i] || (links[i].at < until && shares_history(&links[i], begin));
+            owned[i] = owned[i] || (links[i].at <= until && shares_history(&links[i], begin));
         for (size_t i = 0; i < count; i++)
             if (!owned[i] && strcmp(links[i].id, origin_text(begin, "restored_from")) == 0) {
                 owned[i] = true;
-                earlier = links[i].begin;
+                earlier = &links[i];
             }
-        until = backup_time(begin, "history");
-        begin = earlier;
+        until = known;
+        known = earlier != NULL ? earlier->known : 0;
+        begin = earlier != NULL ? earlier->begin : NULL;
     }
     return owned;
 }
 
-/* A forced recovery keeps the data, but no record of the history that it has ended. A new cluster has no history until
- * all its initial members have started. */
+bool backup_owner_connects(const struct backup_link *links, size_t count, const struct backup_link *start,
+                           const struct backup_link *kept)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(start->id, origin_text(links[i].begin, "restored_from")) == 0)
+            return shares_history(kept, start->begin);
+    return false;
+}
+
+/* A forced recovery keeps the data and the clock, but no record of the history that it has ended. A new cluster of an
+ * earlier release has no history until all its initial members have started. */
 static bool may_continue(const struct backup_link *latest, const json_t *begin)
 {
     const char *cause = origin_text(begin, "cause");
-    return strcmp(cause, "recovered") == 0 ||
-           (strcmp(cause, "founded") == 0 && strcmp(origin_text(latest->begin, "cause"), "unrecorded") == 0);
+    return latest->at < backup_time(begin, "history") &&
+           (strcmp(cause, "recovered") == 0 ||
+            (strcmp(cause, "founded") == 0 && strcmp(origin_text(latest->begin, "cause"), "unrecorded") == 0));
+}
+
+/* A file that cannot be read has no owner, and must prevent neither a backup nor a restore. */
+static size_t read_folder(const char *folder, struct backup_link **links)
+{
+    size_t count = 0;
+    char *paths[] = {cli_must(strdup(folder))};
+    (void)backup_links_read(&(struct cli_common){.divert = cli_ignore}, paths, 1, links, &count);
+    free(paths[0]);
+    return count;
+}
+
+uint64_t backup_owner_latest_beside(const struct backup_link *link)
+{
+    struct backup_link *links = NULL;
+    char *path = cli_must(strdup(link->path));
+    const size_t count = read_folder(dirname(path), &links);
+    const uint64_t latest = count > 0 ? links[count - 1].at : 0;
+    backup_links_free(links, count);
+    free(path);
+    return latest;
 }
 
 bool backup_owner_check(const struct cli_common *common, const char *folder, const json_t *begin)
 {
     struct backup_link *links = NULL;
-    size_t count = 0;
-    char *paths[] = {cli_must(strdup(folder))};
-    /* A file that cannot be read has no owner, and must not prevent a backup. */
-    (void)backup_links_read(&(struct cli_common){.divert = cli_ignore}, paths, 1, &links, &count);
-    bool *owned = backup_owner_find(links, count, begin);
-    bool good = count == 0, succeeds = count > 0 && may_continue(&links[count - 1], begin);
-    for (size_t i = 0; i < count; i++) {
-        good = good || shares_history(&links[i], begin);
-        succeeds = succeeds || owned[i];
-    }
-    /* A later backup shows that the former store lives on, so this one is only a copy of it. */
-    good = good || (succeeds && links[count - 1].at < backup_time(begin, "history"));
+    const size_t count = read_folder(folder, &links);
+    bool *owned = backup_owner_find(links, count, begin, backup_known(begin));
+    bool good = count == 0 || may_continue(&links[count - 1], begin);
+    /* A backup that the restore did not know shows that the former store lives on, or has a successor already. */
+    for (size_t i = 0; i < count; i++)
+        good = good || shares_history(&links[i], begin) || (owned[i] && links[count - 1].at <= backup_known(begin));
     if (!good)
         cli_complain(common,
                      "%s has the backups of another store, the latest of %s. If this store replaces that one, run "
@@ -65,14 +92,13 @@ bool backup_owner_check(const struct cli_common *common, const char *folder, con
                      folder, backup_text(links[count - 1].begin, "at"), folder);
     free(owned);
     backup_links_free(links, count);
-    free(paths[0]);
     return good;
 }
 
 void backup_owner_name_other(const struct cli_common *common, const struct backup_link *links, size_t count,
                              const struct backup_link *chosen)
 {
-    bool *owned = backup_owner_find(links, count, chosen->begin);
+    bool *owned = backup_owner_find(links, count, chosen->begin, chosen->known);
     size_t end = (size_t)(chosen - links);
     while (end > 0 && owned[end - 1])
         end--;

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/backup/backup_owner.h"
@@ -35,16 +37,27 @@ static const struct backup_link *start_of(const struct backup_link *links, size_
     return start;
 }
 
+/* By this machine's clock. The store's can be ahead of it, but a backup is not later than its file. */
+static uint64_t age_of(const struct backup_link *link)
+{
+    struct stat about;
+    uint64_t made = link->at;
+    if (stat(link->path, &about) == 0)
+        made = MIN(made, ((uint64_t)about.st_mtim.tv_sec * NS_PER_S) + (uint64_t)about.st_mtim.tv_nsec);
+    const uint64_t now = clock_realtime_ns();
+    return now > made ? now - made : 0;
+}
+
 bool backup_rotation_needs_full(const struct backup_rotation *self, const char *folder)
 {
-    const uint64_t period_ns = self->period_ns != 0 ? self->period_ns : DEFAULT_PERIOD_NS, now = clock_realtime_ns();
+    const uint64_t period_ns = self->period_ns != 0 ? self->period_ns : DEFAULT_PERIOD_NS;
     const uint64_t early_ns = period_ns / EARLY_PARTS < EARLY_NS_MAX ? period_ns / EARLY_PARTS : EARLY_NS_MAX;
     struct backup_link *links = NULL;
     size_t count = 0;
     bool needed = backup_is_absent(folder);
     if (!needed && read_links(&(struct cli_common){.divert = cli_ignore}, folder, &links, &count)) {
         const struct backup_link *start = start_of(links, count, count - 1);
-        needed = start == NULL || (now > start->at && now - start->at >= period_ns - early_ns);
+        needed = start == NULL || age_of(start) >= period_ns - early_ns;
     }
     backup_links_free(links, count);
     return needed;
@@ -95,12 +108,13 @@ bool backup_rotation_prune(const struct backup_rotation *self, const struct cli_
                      links[count - 1].path);
         good = false;
     }
-    bool *owned = backup_owner_find(links, count, made);
+    bool *owned = backup_owner_find(links, count, made, backup_known(made));
     const struct backup_link *kept = good ? oldest_kept(links, owned, count, self->chains) : NULL;
     /* The latest go first, so that an interruption leaves a chain that can be restored. */
     for (size_t i = count; good && kept != NULL && i-- > 0;) {
         const struct backup_link *start = start_of(links, count, i);
-        if (owned[i] && (start != NULL ? start : &links[i])->at < kept->at)
+        start = start != NULL ? start : &links[i];
+        if (owned[i] && start->at < kept->at && !backup_owner_connects(links, count, start, kept))
             good = delete_backup(common, links[i].path);
     }
     free(owned);

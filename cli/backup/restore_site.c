@@ -30,6 +30,15 @@ long restore_site_call(const struct restore_site *self, struct restore_call call
     return status;
 }
 
+void restore_site_claim_folder(struct restore_site *self)
+{
+    char time[CLI_NUMBER_BYTES];
+    (void)snprintf(time, sizeof(time), "%llu", (unsigned long long)self->known_ns);
+    const struct restore_call call = {.method = "POST", .route = "/v1/restore?known=", .name = time, .quiet = {400}};
+    if (self->known_ns != 0 && restore_site_call(self, call) != 200)
+        restore_site_omit(self, "the claim to the folder, which has later backups: back up to another one");
+}
+
 /* --- What is left out --- */
 
 void restore_site_omit(struct restore_site *self, const char *format, ...)

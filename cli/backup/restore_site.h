@@ -8,7 +8,8 @@
 /* Set the first members and zero the rest. */
 struct restore_site {
     const struct cli_common *common;
-    uint64_t at; /* 0: the latest backup */
+    uint64_t at;       /* 0: the latest backup */
+    uint64_t known_ns; /* not 0: the restore goes back in time, from a folder whose latest backup has this time */
     bool no_holds, no_tokens, no_mirrors, no_inputs;
 
     json_t *holds;        /* by name: true, or why it is left out */
@@ -22,6 +23,8 @@ struct restore_site {
 int restore_site_begin(struct restore_site *self, const json_t *begins);
 /* After the versions. It continues after a failure. */
 int restore_site_finish(struct restore_site *self, const json_t *begins);
+/* Once the store has all versions: lets it take over its folder, if the restore has gone back in time. */
+void restore_site_claim_folder(struct restore_site *self);
 void restore_site_omit(struct restore_site *self, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Counts what is restored, and says what tokens and mirrors need. */
 void restore_site_summarize(const struct restore_site *self, size_t quotas, size_t tokens, size_t mirrors);

@@ -5,6 +5,7 @@
 
 #include "api/sluice_backup.h"
 #include "client/admin/restore_clock.h"
+#include "client/admin/restore_known.h"
 #include "client/control__.h"
 #include "protocol/lambda/backfill/lambda_pins.h"
 #include "protocol/lambda/backfill/replace.h"
@@ -185,10 +186,10 @@ static void state_go(struct job *job)
         return;
     }
     const struct map_restore *restore = &map->history.restore;
-    json_t *document =
-        json_pack("{s:b, s:o, s:o, s:{s:s, s:s, s:s, s:o}}", "recorded", true, "history", time_json(map->history.id),
-                  "changed", time_json(map_history_changed(map)), "restore", "first", restore->first, "current",
-                  restore->current, "last", restore->last, "until_ns", time_json(restore->until_ns));
+    json_t *document = json_pack("{s:b, s:o, s:o, s:{s:s, s:s, s:s, s:o, s:o}}", "recorded", true, "history",
+                                 time_json(map->history.id), "changed", time_json(map_history_changed(map)), "restore",
+                                 "first", restore->first, "current", restore->current, "last", restore->last,
+                                 "until_ns", time_json(restore->until_ns), "known_ns", time_json(restore->known_ns));
     if (json_object_set_new(document, "cause", json_string(map_history_cause_name(map->history.cause))) != 0 ||
         (self->request.lambdas && json_object_set_new(document, "lambdas", definitions_json(map)) != 0)) {
         json_decref(document);
@@ -234,18 +235,35 @@ static void record_go(struct job *job)
         job__fail(job, SLUICE_MEMORY, "no memory; nothing was changed");
 }
 
-void sluice_restore_record(struct sluice_client *client, const struct sluice_restore_record *request, sluice_done done,
-                           void *arg)
+/* Takes the document, and sends it once the cluster's time has reached `after_ns`. */
+static void record(struct sluice_client *client, const struct sluice_call *call, uint64_t after_ns, json_t *document,
+                   sluice_done done, void *arg)
 {
-    struct backup_job *self = job__create(client, sizeof(*self), &request->call, done, arg, backup_deinit);
-    if (self == NULL)
+    struct backup_job *self = job__create(client, sizeof(*self), call, done, arg, backup_deinit);
+    if (self == NULL) {
+        json_decref(document);
         return;
-    self->clock.time = request->until_ns;
-    self->document = json_pack("{s:s, s:s, s:s, s:s, s:o, s:o}", "change", "history_restored", "first", request->first,
-                               "current", request->current, "last", request->last, "until_ns",
-                               time_json(request->until_ns), "after", time_json(request->history));
-    if (!request->call.admin)
+    }
+    self->clock.time = after_ns;
+    self->document = document;
+    if (!call->admin)
         job__refuse(&self->job, SLUICE_FORBIDDEN, "a restore needs admin");
     else
         job__later(&self->job, record_go);
+}
+
+void sluice__restore_known(struct sluice_client *client, const struct sluice_call *call, uint64_t known_ns,
+                           sluice_done done, void *arg)
+{
+    record(client, call, 0, json_pack("{s:s, s:o}", "change", "history_known", "known_ns", time_json(known_ns)), done,
+           arg);
+}
+
+void sluice_restore_record(struct sluice_client *client, const struct sluice_restore_record *request, sluice_done done,
+                           void *arg)
+{
+    json_t *document = json_pack("{s:s, s:s, s:s, s:s, s:o, s:o}", "change", "history_restored", "first",
+                                 request->first, "current", request->current, "last", request->last, "until_ns",
+                                 time_json(request->until_ns), "after", time_json(request->history));
+    record(client, &request->call, request->until_ns, document, done, arg);
 }

@@ -55,12 +55,23 @@ static void restored(struct edit *edit)
     }
 }
 
+static void note_known(struct edit *edit)
+{
+    struct map_restore *restore = &edit->next->history.restore;
+    if (restore->first[0] == '\0')
+        change__refuse(edit, SLUICE_CONFLICT, "this store was not restored from a backup");
+    else if (!change__number(json_object_get(edit->document, "known_ns"), &restore->known_ns))
+        change__refuse(edit, SLUICE_INVALID, "history_known needs known_ns");
+}
+
 enum sluice_status change__history(struct edit *edit, const char *name)
 {
     if (recorded(edit) && strcmp(name, "history_recovered") == 0)
         change__history_start(edit, MAP_HISTORY_RECOVERED);
     else if (recorded(edit) && strcmp(name, "history_restored") == 0)
         restored(edit);
+    else if (edit->next->level >= MAP_IMAGE_LEVEL && strcmp(name, "history_known") == 0)
+        note_known(edit);
     else
         change__refuse(edit, SLUICE_INVALID, "this release does not support the change \"%.64s\"", name);
     return SLUICE_OK;

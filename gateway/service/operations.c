@@ -200,7 +200,7 @@ const struct operation operation_table[] = {
                          {QUERY("backup", TEXT), .field = ""}, {QUERY("since", TEXT), .field = ""},
                          {QUERY("last", TEXT), .field = ""}, {QUERY("until", TIME), .field = ""},
                          {QUERY("final", FLAG), .field = ""}, {QUERY("token_id", TEXT), .field = ""},
-                         {QUERY("waiting", FLAG), .field = ""},
+                         {QUERY("waiting", FLAG), .field = ""}, {QUERY("known", TIME), .field = ""},
                          {QUERY("image", CHOICE), .choices = {"begin", "blocks", "end"}, .field = ""},
                          {QUERY("omit", TEXT), .field = ""}, {QUERY("paused", FLAG), .field = ""}, VALUE)},
 

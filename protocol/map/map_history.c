@@ -131,7 +131,8 @@ static bool write_restore(const struct map_restore *restore, json_t *history)
         return true;
     json_t *item =
         json_pack("{s:s, s:s, s:s}", "first", restore->first, "current", restore->current, "last", restore->last);
-    return json_object_set_new(history, "restore", item) == 0 && set_time(item, "until_ns", restore->until_ns);
+    return json_object_set_new(history, "restore", item) == 0 && set_time(item, "until_ns", restore->until_ns) &&
+           set_time(item, "known_ns", restore->known_ns);
 }
 
 bool map__write_history(const struct map *self, json_t *document)
@@ -207,7 +208,8 @@ static enum sluice_status read_restore(const struct map__reading *reading, const
     if (!read_backup_id(item, "first", restore->first) || restore->first[0] == '\0' ||
         !read_backup_id(item, "current", restore->current) || !read_backup_id(item, "last", restore->last))
         return map__refuse(reading, "cluster map: a restore needs the backups \"first\", \"current\" and \"last\"");
-    return read_time(reading, item, "until_ns", &restore->until_ns);
+    const enum sluice_status status = read_time(reading, item, "until_ns", &restore->until_ns);
+    return status == SLUICE_OK ? read_time(reading, item, "known_ns", &restore->known_ns) : status;
 }
 
 enum sluice_status map__read_history(const struct map__reading *reading, const json_t *document)

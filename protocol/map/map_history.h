@@ -34,6 +34,7 @@ struct map_restore {
     char current[MAP_BACKUP_ID_BYTES]; /* the backup with which the latest run began */
     char last[MAP_BACKUP_ID_BYTES];    /* the latest backup known to be restored in full; may be empty */
     uint64_t until_ns;                 /* versions up to this time may have been restored; 0: unknown */
+    uint64_t known_ns; /* not 0: the restore went back in time, and this is the time of its folder's latest backup */
 };
 
 struct map_history {

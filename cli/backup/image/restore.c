@@ -51,6 +51,7 @@ static int finish(const struct restore_images *self, struct image_load *load, in
         cli_complain(site->common, "the restore is incomplete; fix the cause and run the same command again");
         return code;
     }
+    restore_site_claim_folder(site);
     printf("%llu versions are restored\n", (unsigned long long)load->progress.versions);
     if (self->no_selectors &&
         (has_selector(json_object_get(map, "pools")) || has_selector(json_object_get(map, "lambdas"))))

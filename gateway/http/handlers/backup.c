@@ -253,6 +253,11 @@ void restore__run(struct request *request)
         service_restore_token(&request->call, collect__data(&request->body), request->body.size, reply__done, request);
         return;
     }
+    if (service_number(&request->call, "known") != 0) {
+        sluice__restore_known(request->call.service->client, &request->call.store,
+                              service_number(&request->call, "known"), on_restored, request);
+        return;
+    }
     if (service_flag(&request->call, "waiting")) {
         archive_restore_waiting(request->call.service->client, &request->call.store, collect__data(&request->body),
                                 request->body.size, on_restored, request);

@@ -444,8 +444,10 @@ static json_t *origin_of(json_t *state)
 {
     const char *cause = "", *first = "", *current = "";
     (void)json_unpack(state, "{s:s, s:{s:s, s:s}}", "cause", &cause, "restore", "first", &first, "current", &current);
-    return json_pack("{s:s, s:s*}", "cause", json_is_true(json_object_get(state, "recorded")) ? cause : "unrecorded",
-                     "restored_from", first[0] != '\0' && current[0] == '\0' ? first : NULL);
+    const bool restored = first[0] != '\0' && current[0] == '\0';
+    return json_pack("{s:s, s:s*, s:O*}", "cause",
+                     json_is_true(json_object_get(state, "recorded")) ? cause : "unrecorded", "restored_from",
+                     restored ? first : NULL, "restore", restored ? json_object_get(state, "restore") : NULL);
 }
 
 static void on_state(void *arg, const struct sluice_answer *answer)

@@ -3,6 +3,7 @@
 #ifndef GATEWAY_BACKUPS_H
 #define GATEWAY_BACKUPS_H
 
+#include "client/admin/restore_known.h"
 #include "client/image/image.h"
 #include "gateway/service/backup/archive.h"
 

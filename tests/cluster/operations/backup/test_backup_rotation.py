@@ -1,12 +1,17 @@
 """`sluice backup --keep` continues a folder's chain, begins new ones, and deletes old ones."""
 
 import fcntl
-import time
 
+import pytest
 from backup_tools import Store
-from waiting import wait_for
+from fake_clock import FakeClock
 
-LEAD_S = 1  # the timestamps of a store that was just restored are ahead of the clock for less than this
+
+def ahead(tmp_path):
+    """A store whose timestamps lead this machine's clock by ten minutes."""
+    store = Store()
+    store.nodes[1].env = store.gateway.env = FakeClock(tmp_path / "clock", 600).env
+    return store
 
 
 def kinds(folder):
@@ -19,8 +24,7 @@ def test_it_keeps_whole_chains_and_gives_none_up_for_an_empty_store(tmp_path):
     with Store() as store:
         for number, (period, expected) in enumerate([("7d", "f"), ("7d", "fi"), ("1ms", "fif"), ("7d", "fifi"), ("1ms", "fif")]):
             store.put("gate", str(number))
-            made = int(store.backup("--keep", "2", "--full-every", period, folder)["at_ns"])
-            wait_for(lambda made=made: time.time_ns() > made + 10**6, what="the store's clock stays ahead")
+            store.backup("--keep", "2", "--full-every", period, folder)
             assert "".join(each[0] for each in kinds(folder)) == expected
         store.works("backup", "--keep", "1", folder)
         assert kinds(folder) == ["full", "incremental"]
@@ -40,7 +44,6 @@ def test_it_keeps_whole_chains_and_gives_none_up_for_an_empty_store(tmp_path):
             assert f'"sluice restore {folder}" first' in replacement.fails("backup", *options, folder)
         assert sorted(folder.glob("*.sluice")) == kept and not list(folder.glob(".partial-[!1]*"))
         replacement.works("restore", folder)
-        time.sleep(LEAD_S)
         assert replacement.contents() == {"gate": "4"}
         replacement.works("backup", "--keep", "1", folder)
         assert kinds(folder) == ["full", "incremental", "incremental", "full"]
@@ -50,7 +53,7 @@ def test_it_keeps_whole_chains_and_gives_none_up_for_an_empty_store(tmp_path):
 
 def test_the_chain_of_another_store_is_neither_pruned_nor_hidden(tmp_path):
     folder = tmp_path / "backups"
-    with Store() as first, Store() as second, Store() as copy:
+    with Store() as first, Store() as second, ahead(tmp_path) as copy:
         first.put("gate", "first")
         first.backup(folder)
         [foreign] = folder.glob("*.sluice")
@@ -62,7 +65,36 @@ def test_the_chain_of_another_store_is_neither_pruned_nor_hidden(tmp_path):
             second.works("backup", "--keep", "1", "--full-every", "1ms", folder)
         assert foreign.exists() and kinds(folder) == ["full"] * 2
         assert f"{foreign} is of another store" in copy.cli("restore", folder).stderr
-        time.sleep(LEAD_S)
 
         second.backup(folder)
         assert "another store" in copy.fails("backup", folder), "the original lives on"
+
+
+def test_a_chain_ages_while_the_stores_clock_is_ahead(tmp_path):
+    folder = tmp_path / "backups"
+    with ahead(tmp_path) as store:
+        for period in "1m", "1m", "1ms":
+            store.works("backup", "--keep", "2", "--full-every", period, folder)
+    assert kinds(folder) == ["full", "incremental", "full"]
+
+
+@pytest.mark.parametrize("way", ["at", "file"])
+def test_a_restore_that_goes_back_takes_over_the_folder_as_it_was_then(tmp_path, backup_kind, way):
+    folder = tmp_path / "backups"
+    with Store() as original, ahead(tmp_path) as drill, Store() as successor:
+        original.put("gate", "good")
+        first = original.backup(*backup_kind, folder)
+        between = original.put("fence", "good")["time_ns"]
+        original.put("gate", "mistake")
+        original.backup(*backup_kind, "--since", folder, folder)
+        going_back = ["--at", between, folder] if way == "at" else [folder / first["file"]]
+        drill.works("restore", *going_back)
+        original.backup(*backup_kind, folder)
+        assert "another store" in drill.fails("backup", *backup_kind, folder)
+
+        successor.works("restore", *going_back)
+        assert successor.contents()["gate"] == "good"
+        successor.works("backup", *backup_kind, "--keep", "1", folder)
+        assert len(kinds(folder)) == 4, "the original's chains outlast the successor's first"
+        last = successor.backup(*backup_kind, "--keep", "1", "--full-every", "1ms", folder)
+        assert [each.name for each in folder.glob("*.sluice")] == [last["file"]]

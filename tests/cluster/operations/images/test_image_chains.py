@@ -4,7 +4,6 @@ import json
 import os
 import random
 import signal
-import time
 
 import pytest
 from image_kit import back_up, contents, files_of, fill, install_tally, is_image, kinds_in, stream_of, weigh
@@ -13,8 +12,6 @@ from relay import Relay
 from sluice_cli import run_cli
 from token_tools import secured
 from waiting import wait_for
-
-LEAD_S = 1  # the timestamps of a store that was just restored are ahead of the clock for less than this
 
 
 def test_a_chain_restores_across_a_purge_and_the_removal_of_a_pool(tmp_path):
@@ -34,7 +31,6 @@ def test_a_chain_restores_across_a_purge_and_the_removal_of_a_pool(tmp_path):
 
         done = target.cli("restore", tmp_path)
         piped.cli("restore", "-", input=stream_of(tmp_path))
-        time.sleep(LEAD_S)
         assert done.stdout == f"{int(full['versions']) + int(later['versions'])} versions are restored\n"
         for restored in target, piped:
             assert contents(restored) == contents(source) != {}

@@ -6,6 +6,7 @@
 
 #include "api/sluice_backup.h"
 #include "client/admin/mirror.h"
+#include "client/admin/restore_known.h"
 #include "client/admin/retained.h"
 #include "client/lambda/waiting.h"
 #include "client/objects/range.h"
@@ -42,6 +43,12 @@ void sluice_restore_record(struct sluice_client *client, const struct sluice_res
     (void)snprintf(last, sizeof(last), "%s", request->last);
     pthread_mutex_unlock(&restore_lock);
     sluice_pool_put(client, &request->call, "", "{\"kind\":0}", done, arg);
+}
+
+void sluice__restore_known(struct sluice_client *client, const struct sluice_call *call, uint64_t, sluice_done done,
+                           void *arg)
+{
+    sluice_pool_put(client, call, "", "{\"kind\":0}", done, arg);
 }
 
 void sluice_backup_list(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg)
