@@ -31,8 +31,17 @@ static bool lacks_counter(struct slice request)
 
 static bool may_be_old_query(const struct wire_header *header)
 {
-    const bool reads = header->type == WIRE_GET || header->type == WIRE_LIST || header->type == WIRE_WATCH;
-    return header->type == WIRE_HISTORY || (reads && (header->flags & WIRE_FLAG_ADMIN) != 0);
+    const bool reads = header->type == WIRE_GET || header->type == WIRE_WATCH;
+    return header->type == WIRE_HISTORY || header->type == WIRE_LIST ||
+           (reads && (header->flags & WIRE_FLAG_ADMIN) != 0);
+}
+
+/* Such a backup would lack what later releases have added. Only level 4 reads for one without WIRE_FLAG_LOST. Later
+ * gateways begin one with a range that starts at the end of time, which no other program needs. */
+static bool begins_backup(const struct wire_header *header, const struct query *query)
+{
+    return query->skips_purged &&
+           ((header->flags & WIRE_FLAG_LOST) == 0 || (query->kind == QUERY_RANGE && query->time_from == INT64_MAX));
 }
 
 /* Only gateways read the stored tokens and the mirrors' records. Without the former, an old one admits nobody who has
@@ -44,7 +53,7 @@ static bool is_old_query(const struct wire_header *header, const void *body)
     if (query_decode(header->type, body, header->body_size, &query, &why) != SLUICE_OK)
         return false;
     return begins_with(query.key, INVENTORY_TOKEN_PREFIX) || begins_with(query.key, MIRROR_POOL "/") ||
-           (query.kind == QUERY_SERIES && lacks_counter(query.series.request));
+           begins_backup(header, &query) || (query.kind == QUERY_SERIES && lacks_counter(query.series.request));
 }
 
 bool old_clients__refuse(struct node *self, const struct fabric_event *event)

@@ -1,10 +1,12 @@
 """A gateway, libsluice program, CLI or mirror end from before 0.7.0 gets a message that names the step, and loses nothing."""
 
+import json
+
 import pytest
 import sluice
 from harness import BUILD, Cluster, Http, Process, free_ports
 from mixed import Mixed, Released, upgrade
-from sluice_cli import run_cli
+from sluice_cli import AS_COPY, run_cli
 from token_tools import ROOT, token_file
 
 PAST = 1_700_000_000 * 10**9
@@ -91,6 +93,22 @@ def test_a_gateway_takes_no_stored_token(release, gateway_of):
         cluster.wait_for(lambda: UPGRADE in cluster.log(1), 30, "the node's log does not name the gateway")
         assert old.get("barn/a", Authorization=f"Bearer {token}").status == 503
         assert "refused a gateway or libsluice from before 0.7.0" in cluster.cli("doctor", "--only", "cluster", status=None).stdout
+
+
+@pytest.mark.parametrize("release", BEFORE_0_7_0[1:], indirect=True)
+def test_a_gateway_makes_no_backup(release, gateway_of, tmp_path):
+    with Cluster(nodes=1) as cluster:
+        write_corrected(cluster)
+        cluster.cli("lambda", "put", BUILD / "lambdas/hello.so")
+        now = cluster.http().put("barn/b", b"1").json["time_ns"]
+        since = json.loads(cluster.cli("backup", "--json", AS_COPY, tmp_path).stdout)["next"]
+        old, _ = gateway_of(cluster, release.build)
+        queries = ["", "history=true&lambdas=true", f"at={now}", "since=" + "-".join(since.split("-")[:2])]
+        queries += ["history=true&lambdas=true&notes=true&site=true"] * (release.level >= 5)
+        for query in queries:
+            answer = old.call("GET", f"/v1/backup?{query}")
+            assert answer.status in (429, 503) and UPGRADE in answer.json["detail"], (query, answer.body)
+        assert old.get("barn/b").body == b"1" and old.call("GET", "/v1/objects").status == 200
 
 
 def test_an_increase_of_0_6_0_names_the_step(released_6, gateway_of):
