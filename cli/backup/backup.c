@@ -203,11 +203,14 @@ static bool take_block(void *arg, const struct backup_block *block, const uint8_
         json_auto_t *omitted = backup_lambdas_omitted(&self->lambdas);
         for (size_t i = 0; i < json_array_size(omitted); i++)
             cli_complain(&self->common, "the backup lacks %s", json_string_value(json_array_get(omitted, i)));
+        /* A token without the admin role does not learn whether the store has lambdas. */
+        const json_t *lambdas = backup_lambdas_list(&self->lambdas, "lambdas");
         if (json_is_false(backup_lambdas_list(&self->lambdas, "work_in_progress")) &&
-            json_array_size(backup_lambdas_list(&self->lambdas, "lambdas")) > 0)
-            cli_complain(&self->common,
-                         "this backup is a copy of versions, so it lacks the work in progress of lambdas, "
-                         "such as waiting events; a backup that leaves nothing out has it");
+            (lambdas != NULL ? json_array_size(lambdas) > 0 : !self->no_lambdas))
+            cli_complain(
+                &self->common,
+                "this backup is a copy of versions, so it lacks the work in progress of lambdas, "
+                "such as waiting events and writes that are not applied yet; a backup that leaves nothing out has it");
     }
     if (block->kind == BACKUP_NOTE)
         json_array_append_new(self->held_notes, json_loadb((const char *)body, block->body_size, 0, &error));

@@ -441,6 +441,8 @@ static void list_lambdas_omitted(struct restore *self)
     if (self->no_lambdas || lambdas == NULL) {
         restore_site_omit(&self->site, "any lambdas, graphs and signing keys: %s",
                           self->no_lambdas ? "--no-lambdas" : "the backup does not record them");
+        restore_site_omit(&self->site, "any work of lambdas: their state, their waiting and parked events, and their "
+                                       "writes that were refused or not applied yet");
         return;
     }
     if (backup_lambdas_list(chosen_lambdas(self), "waiting") != NULL &&
