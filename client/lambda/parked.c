@@ -19,6 +19,9 @@
 #define COUNTED_MAX 10000u /* over all lambdas */
 #define WRITES_MAX  16u    /* at a time */
 
+/* An optional member of a record: a skip has begun to delete its values. */
+#define SKIPPED "skipped"
+
 /* A replay or a skip waits for the retries that nodes have begun, in so many further passes. */
 #define PASSES_MAX    50U
 #define PASS_PAUSE_NS (100 * NS_PER_MS)
@@ -69,6 +72,7 @@ static json_t *event_json(const struct sluice_object *note, const struct map_lam
     json_object_del(event, "labels");
     json_object_del(event, "outbox");
     json_object_del(event, PARKED_VALUES);
+    json_object_del(event, SKIPPED);
     json_object_del(event, "sent");
     json_object_del(event, "timer_record");
     json_object_set_new(event, LAMBDA_PINS, lambda_pins_show(json_object_get(event, LAMBDA_PINS)));
@@ -132,13 +136,15 @@ struct note {
     void *data;
     size_t data_size;
     uint64_t version;
+    char *values; /* in a skip, the prefix of its large values, or NULL */
+    enum { STEP_PUT, STEP_VALUES, STEP_DELETE } step;
 };
 
 struct parked_job;
 struct writing {
     struct parked_job *owner;
     struct job *write; /* NULL: free */
-    const struct note *note;
+    struct note *note;
 };
 
 struct parked_job {
@@ -168,6 +174,7 @@ static void notes_free(struct parked_job *self)
     for (size_t i = 0; i < self->note_count; i++) {
         free(self->notes[i].key);
         free(self->notes[i].data);
+        free(self->notes[i].values);
     }
     free(self->notes);
     self->notes = NULL;
@@ -208,42 +215,64 @@ static void finish(struct parked_job *self)
     else if (self->busy > 0)
         job__fail(&self->job, SLUICE_CONFLICT, "it is being replayed; see the lambda's status for the result");
     else if (self->unrepeatable > 0)
-        job__fail(&self->job, SLUICE_CONFLICT, "it came from a trigger pool, which stores nothing to replay; skip it");
+        job__fail(
+            &self->job, SLUICE_CONFLICT,
+            "it came from a trigger pool, which stores nothing to replay, or a skip of it was interrupted; skip it");
     else
         job__fail(&self->job, SLUICE_NOT_FOUND, "no such event is parked");
 }
 
 static void go_on(struct parked_job *self);
 
-/* The large values of a skipped record's writes. Nobody waits for their deletion. */
-struct leftovers {
-    struct sluice_client *client;
-    char prefix[];
-};
+static void written(void *arg, const struct sluice_answer *answer);
+static void values_deleted(void *arg, const struct sluice_answer *answer);
 
-static void delete_leftovers(void *arg, const struct sluice_answer *step)
+/* A replay writes the record as a request, and a skip deletes it. If it has large values, a skip first marks it, so
+ * that no retry begins, then deletes those, and then the record. After an interruption the event is thus still listed.
+ */
+static bool send_step(struct writing *writing)
 {
-    struct leftovers *self = arg;
-    json_auto_t *result = step != NULL && step->status == SLUICE_OK ? json_loads(step->json, 0, NULL) : NULL;
-    const struct sluice_delete_prefix request = {
-        .call.admin = true, .prefix = self->prefix, .prefix_size = strlen(self->prefix)};
-    if (step == NULL || json_is_true(json_object_get(result, "more")))
-        sluice_delete_prefix(self->client, &request, delete_leftovers, self);
-    else
-        free(self);
+    const struct parked_job *self = writing->owner;
+    const struct note *note = writing->note;
+    const struct sluice_call call = {.timeout_ms = left_ms(&self->job), .admin = true};
+    const char *type = self->skip ? PARKED_TYPE : PARKED_REPLAY_TYPE;
+    struct sluice_operation operation = {.kind = SLUICE_DELETE,
+                                         .key = note->key,
+                                         .key_size = strlen(note->key),
+                                         .if_match = true,
+                                         .if_version = note->version};
+    if (note->step == STEP_PUT) {
+        operation.kind = SLUICE_PUT;
+        operation.content_type = type;
+        operation.content_type_size = strlen(type);
+        operation.data = note->data;
+        operation.data_size = note->data_size;
+    }
+    if (note->step == STEP_VALUES) {
+        const struct sluice_delete_prefix request = {
+            .call = call, .prefix = note->values, .prefix_size = strlen(note->values)};
+        writing->write = delete_prefix__start(self->job.client, &request, values_deleted, writing);
+    } else {
+        const struct sluice_write request = {.call = call, .operations = &operation, .operation_count = 1};
+        writing->write = write__start(self->job.client, &request, written, writing);
+    }
+    if (writing->write == NULL)
+        job__fail(&writing->owner->job, SLUICE_BUSY, "too many calls are in flight; retry for the remaining events");
+    return writing->write != NULL;
 }
 
-static void delete_values(struct sluice_client *client, const struct note *note)
+static void values_deleted(void *arg, const struct sluice_answer *answer)
 {
-    json_auto_t *event = json_loadb(note->data, note->data_size, 0, NULL);
-    const char *prefix = json_string_value(json_object_get(event, PARKED_VALUES));
-    struct leftovers *self =
-        prefix != NULL && refusals_is_value(prefix, strlen(prefix)) ? malloc(sizeof(*self) + strlen(prefix) + 1) : NULL;
-    if (self == NULL)
+    struct writing *writing = arg;
+    writing->write = NULL;
+    if (answer->status != SLUICE_OK) {
+        job__fail(&writing->owner->job, answer->status, answer->detail);
         return;
-    self->client = client;
-    memcpy(self->prefix, prefix, strlen(prefix) + 1);
-    delete_leftovers(self, NULL);
+    }
+    json_auto_t *result = json_loads(answer->json, 0, NULL);
+    if (json_is_false(json_object_get(result, "more")))
+        writing->note->step = STEP_DELETE;
+    (void)send_step(writing);
 }
 
 static void written(void *arg, const struct sluice_answer *answer)
@@ -251,11 +280,15 @@ static void written(void *arg, const struct sluice_answer *answer)
     struct writing *writing = arg;
     struct parked_job *self = writing->owner;
     writing->write = NULL;
+    if (answer->status == SLUICE_OK && self->skip && writing->note->step == STEP_PUT) {
+        writing->note->version = answer->objects[0].version;
+        writing->note->step = STEP_VALUES;
+        (void)send_step(writing);
+        return;
+    }
     self->in_flight--;
     if (answer->status == SLUICE_OK) {
         self->events++;
-        if (self->skip)
-            delete_values(self->job.client, writing->note);
     } else if (answer->status == SLUICE_CONDITION_FAILED) { /* somebody was faster */
         self->contended = true;
     } else if (answer->status != SLUICE_NOT_FOUND && answer->status != SLUICE_DELETED) {
@@ -265,27 +298,15 @@ static void written(void *arg, const struct sluice_answer *answer)
     go_on(self);
 }
 
-static bool write_note(struct parked_job *self, const struct note *note)
+/* False: the job has failed. */
+static bool write_note(struct parked_job *self, struct note *note)
 {
     struct writing *writing = self->writes;
     while (writing->write != NULL)
         writing++;
-    const struct sluice_operation operation = {.kind = self->skip ? SLUICE_DELETE : SLUICE_PUT,
-                                               .key = note->key,
-                                               .key_size = strlen(note->key),
-                                               .content_type = self->skip ? NULL : PARKED_REPLAY_TYPE,
-                                               .content_type_size = self->skip ? 0 : strlen(PARKED_REPLAY_TYPE),
-                                               .data = self->skip ? NULL : note->data,
-                                               .data_size = self->skip ? 0 : note->data_size,
-                                               .if_match = true,
-                                               .if_version = note->version};
-    const struct sluice_write request = {
-        .call = {.timeout_ms = left_ms(&self->job), .admin = true}, .operations = &operation, .operation_count = 1};
-    writing->owner = self;
-    writing->note = note;
-    writing->write = write__start(self->job.client, &request, written, writing);
-    self->in_flight += writing->write != NULL;
-    return writing->write != NULL;
+    *writing = (struct writing){.owner = self, .note = note};
+    self->in_flight++;
+    return send_step(writing);
 }
 
 /* "origin" begins with its commit timestamp and its event time. A note of an early release has only "time_ns". */
@@ -307,8 +328,9 @@ static bool chosen(struct parked_job *self, const struct sluice_object *note, co
                                        memcmp(json_string_value(key), self->key, self->key_size) == 0 &&
                                        (self->version == 0 || self->version == version));
     meant = meant && (self->passes == 0 || parked_is_automatic(event));
+    const bool lacks_input = version == 0 && json_object_get(event, PARKED_OUTBOX) == NULL;
     bool busy = meant && replaying(note, lambda),
-         unrepeatable = meant && !self->skip && version == 0 && json_object_get(event, PARKED_OUTBOX) == NULL;
+         unrepeatable = meant && !self->skip && (lacks_input || json_object_get(event, SKIPPED) != NULL);
     self->contended |= busy && parked_is_automatic(event);
     const uint64_t event_time = origin_event_time(event);
     if (meant && !busy && !unrepeatable && event_time != 0 && (self->earliest == 0 || event_time < self->earliest))
@@ -319,20 +341,41 @@ static bool chosen(struct parked_job *self, const struct sluice_object *note, co
     return meant && !busy && !unrepeatable;
 }
 
-/* `pins`, which may be NULL, replace the event's earlier pins of the same keys. False: out of memory. */
-static bool note_amend(struct note *note, json_t *pins, uint64_t time)
+static bool note_replace(struct note *note, const json_t *event)
 {
-    json_auto_t *event = json_loadb(note->data, note->data_size, 0, NULL);
-    json_auto_t *change = json_pack("{s:O*}", LAMBDA_PINS, pins);
-    char *text = json_object_update_recursive(event, change) == 0 && parked_request(event, time, false)
-                     ? json_dumps(event, JSON_COMPACT)
-                     : NULL;
+    char *text = json_dumps(event, JSON_COMPACT);
     if (text == NULL)
         return false;
     free(note->data);
     note->data = text;
     note->data_size = strlen(text);
     return true;
+}
+
+/* False: out of memory. */
+static bool note_plan_skip(struct note *note)
+{
+    json_auto_t *event = json_loadb(note->data, note->data_size, 0, NULL);
+    const char *values = json_string_value(json_object_get(event, PARKED_VALUES));
+    if (values == NULL || !refusals_is_value(values, strlen(values))) {
+        note->step = STEP_DELETE;
+        return true;
+    }
+    note->values = text__dup(values, strlen(values));
+    (void)json_object_del(event, PARKED_SCHEDULE);
+    return note->values != NULL &&
+           json_object_update_new(event, json_pack("{s:b, s:s, s:s}", SKIPPED, true, PARKED_OUTBOX, "", "error",
+                                                   "a skip of this event has not finished; skip it again")) == 0 &&
+           note_replace(note, event);
+}
+
+/* `pins`, which may be NULL, replace the event's earlier pins of the same keys. False: out of memory. */
+static bool note_amend(struct note *note, json_t *pins, uint64_t time)
+{
+    json_auto_t *event = json_loadb(note->data, note->data_size, 0, NULL);
+    json_auto_t *change = json_pack("{s:O*}", LAMBDA_PINS, pins);
+    return json_object_update_recursive(event, change) == 0 && parked_request(event, time, false) &&
+           note_replace(note, event);
 }
 
 static bool note_take(struct parked_job *self, const struct sluice_object *from)
@@ -343,7 +386,7 @@ static bool note_take(struct parked_job *self, const struct sluice_object *from)
                           .data_size = from->data_size,
                           .version = from->version};
     return note->key != NULL && note->data != NULL &&
-           (self->skip || note_amend(note, self->pinning.pins, from->time_ns));
+           (self->skip ? note_plan_skip(note) : note_amend(note, self->pinning.pins, from->time_ns));
 }
 
 static void page_read(void *arg, const struct sluice_answer *answer)
@@ -400,10 +443,8 @@ static void end_pass(struct parked_job *self)
 static void go_on(struct parked_job *self)
 {
     while (self->in_flight < WRITES_MAX && self->next < self->note_count)
-        if (!write_note(self, &self->notes[self->next++])) {
-            job__fail(&self->job, SLUICE_BUSY, "too many calls are in flight; retry for the remaining events");
+        if (!write_note(self, &self->notes[self->next++]))
             return;
-        }
     if (self->in_flight > 0)
         return;
     if (self->cursor != NULL)

@@ -257,12 +257,8 @@ static const char *request_error(const struct sluice_delete_prefix *request)
     return NULL;
 }
 
-void sluice_delete_prefix(struct sluice_client *client, const struct sluice_delete_prefix *request, sluice_done done,
-                          void *arg)
+static void begin(struct delete_job *self, const struct sluice_delete_prefix *request)
 {
-    struct delete_job *self = job__create(client, sizeof(*self), &request->call, done, arg, delete_deinit);
-    if (self == NULL)
-        return;
     const char *why = request_error(request);
     if (why != NULL) {
         job__refuse(&self->job, SLUICE_INVALID, "%s", why);
@@ -282,4 +278,24 @@ void sluice_delete_prefix(struct sluice_client *client, const struct sluice_dele
         job__refuse(&self->job, SLUICE_MEMORY, "no memory; nothing was deleted");
     else
         job__later(&self->job, go);
+}
+
+void sluice_delete_prefix(struct sluice_client *client, const struct sluice_delete_prefix *request, sluice_done done,
+                          void *arg)
+{
+    struct delete_job *self = job__create(client, sizeof(*self), &request->call, done, arg, delete_deinit);
+    if (self != NULL)
+        begin(self, request);
+}
+
+struct job *delete_prefix__start(struct sluice_client *client, const struct sluice_delete_prefix *request,
+                                 sluice_done done, void *arg)
+{
+    struct delete_job *self = job__create(client, sizeof(*self), &request->call, job__nothing, NULL, delete_deinit);
+    if (self == NULL)
+        return NULL;
+    self->job.done = done;
+    self->job.arg = arg;
+    begin(self, request);
+    return &self->job;
 }

@@ -31,6 +31,10 @@ enum sluice_status pages__take(struct pages *self, const void *bytes, size_t siz
 struct job *write__start(struct sluice_client *client, const struct sluice_write *request, sluice_done done, void *arg);
 /* The same for sluice_list. */
 struct job *list__start(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg);
+/* The same for sluice_delete_prefix. */
+struct sluice_delete_prefix;
+struct job *delete_prefix__start(struct sluice_client *client, const struct sluice_delete_prefix *request,
+                                 sluice_done done, void *arg);
 /* sluice_write under another identity than the client's own: whoever repeats it under that identity, in whatever
  * process, has it applied once. */
 struct write__identity {

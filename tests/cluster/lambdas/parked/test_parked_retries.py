@@ -183,7 +183,7 @@ def test_large_refused_values_go_with_their_writes_or_with_a_skip(cluster):
     assert sluice.Client(cluster.url).head("big/x/a").content_type == "image/png"
     assert [each["size"] for each in parked_values(cluster)] == [len(event)]
     cluster.cli("lambda", "skip", "big", "big/in/a")
-    wait_for(lambda: not parked_values(cluster), 60, "the skipped write's value stays")
+    assert not parked_values(cluster)
 
 
 def refuse_all(cluster, name, count, size):
