@@ -3,10 +3,12 @@
  * Invariant: the table and the list have the same floors. */
 #include "core/versions/floors.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/versions/memory.h"
+#include "core/versions/purge_count.h"
 #include "core/versions/values/files.h"
 #include "core/versions/versions__.h"
 
@@ -18,6 +20,13 @@ struct floors__item {
     UT_hash_handle hh;
     char key[];
 };
+
+static _Atomic uint64_t purge_count;
+
+uint64_t floors_purge_count(void)
+{
+    return atomic_load(&purge_count);
+}
 
 static struct floors__item *find(const struct versions *self, struct slice key)
 {
@@ -85,6 +94,7 @@ enum sluice_status floors_put(struct versions *self, struct slice key, const str
             return SLUICE_MEMORY;
         }
     }
+    atomic_fetch_add(&purge_count, 1);
     item->floor.mark = *mark;
     append(&self->floors, &item->floor);
     self->retained++;

@@ -132,6 +132,8 @@ void resource_watches__stop(struct node__lambdas *lambdas);
 
 /* lambda_resources.c: before the feed is offered an event with this timestamp. */
 void lambda_resources__follow(const struct node__feed *feed, uint64_t time);
+/* Reactor: as resource_extend. It leaves the span alone unless this node leads its shard. */
+void lambda_resources__extend(const struct node *node, struct slice name, uint64_t time, struct resource_span *span);
 
 struct node__led {
     uint32_t group;

@@ -512,6 +512,7 @@ void lambdas__role(void *arg, uint32_t group, uint64_t epoch, bool leading)
         atomic_store(&self->changed, true);
         return;
     }
+    recent_gets_deposed(&self->gets);
     for (size_t i = 0; i < self->led_count; i++)
         if (self->led[i].group == group)
             self->led[i--] = self->led[--self->led_count];

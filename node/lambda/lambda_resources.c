@@ -4,12 +4,10 @@
 #include "core/versions/readings/backdated.h"
 #include "node/lambda/lambda_env.h"
 
-static void extend(void *arg, const char *key, size_t key_size, uint64_t time, struct resource_span *span)
+void lambda_resources__extend(const struct node *node, struct slice name, uint64_t time, struct resource_span *span)
 {
-    const struct node *node = arg;
-    const struct slice name = {key, key_size};
     struct host_closed closed;
-    if (!participant_owns(node->participant, span->shard, key, key_size) ||
+    if (!participant_owns(node->participant, span->shard, name.data, name.size) ||
         !host_close_time(node->host, span->shard, name, time, &closed) || closed.closed_time <= span->until)
         return;
     if (closed.applied_time != span->checked) {
@@ -24,6 +22,11 @@ static void extend(void *arg, const char *key, size_t key_size, uint64_t time, s
         version_release(&latest);
     }
     span->until = closed.closed_time;
+}
+
+static void extend(void *arg, const char *key, size_t key_size, uint64_t time, struct resource_span *span)
+{
+    lambda_resources__extend(arg, (struct slice){key, key_size}, time, span);
 }
 
 void lambda_resources__follow(const struct node__feed *feed, uint64_t time)

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/versions/purge_count.h"
 #include "node/lambda/lambda_env.h"
 
 #define FRESH_NS        (100 * NS_PER_MS)
@@ -35,6 +36,11 @@ static bool is_fresh(const struct recent_get *place, uint64_t now_ns)
     return place->object.owner != nullptr && now_ns < place->read_ns + FRESH_NS;
 }
 
+static uint64_t stamp_of(const struct recent_gets *self)
+{
+    return floors_purge_count() + atomic_load(&self->depositions);
+}
+
 /* The key's place, or else a free one, or else NULL. */
 static struct recent_get *place_of(struct recent_gets *self, struct slice key)
 {
@@ -53,8 +59,9 @@ bool recent_gets_find(struct recent_gets *self, struct slice key, uint64_t first
 {
     pthread_mutex_lock(&self->lock);
     const struct recent_get *place = place_of(self, key);
-    const bool found = place != nullptr && is_fresh(place, now_ns) && place->object.time <= first &&
-                       last <= place->until && lambda_env__dup(&place->object, out) == SLUICE_OK;
+    const bool found = place != nullptr && is_fresh(place, now_ns) && !place->ended && place->stamp == stamp_of(self) &&
+                       place->object.time <= first && last <= place->span.until &&
+                       lambda_env__dup(&place->object, out) == SLUICE_OK;
     pthread_mutex_unlock(&self->lock);
     return found;
 }
@@ -78,27 +85,15 @@ void recent_gets_add(struct recent_gets *self, const struct lambda_object *objec
     pthread_mutex_unlock(&self->lock);
 }
 
-/* False: the object is not its key's last version, or only a request can tell. */
-static bool extend(struct recent_get *place, const struct node *node, uint64_t time)
+static void extend(struct recent_get *place, const struct node *node, uint64_t time, uint64_t stamp)
 {
     const struct lambda_object *object = &place->object;
-    const struct slice key = {object->key, object->key_size};
-    struct host_closed closed;
-    struct version latest;
-    if (!participant_owns(node->participant, object->shard, key.data, key.size) ||
-        !host_close_time(node->host, object->shard, key, time, &closed))
-        return false;
-    if (closed.applied_time != place->checked) {
-        if (versions_latest(host_group_versions(node->host, object->shard), key, false, &latest) != SLUICE_OK)
-            return false;
-        const bool is_same = latest.version == object->version && latest.time == object->time;
-        version_release(&latest);
-        if (!is_same)
-            return false;
-        place->checked = closed.applied_time;
-    }
-    place->until = closed.closed_time;
-    return true;
+    if (place->span.shard == 0 || place->stamp != stamp)
+        place->span = (struct resource_span){.shard = object->shard};
+    place->stamp = stamp;
+    if (place->span.until < time)
+        lambda_resources__extend(node, (struct slice){object->key, object->key_size}, time, &place->span);
+    place->ended = place->span.version != object->version || place->span.time != object->time;
 }
 
 void recent_gets_follow(struct recent_gets *self, const struct node *node, uint64_t time)
@@ -107,13 +102,15 @@ void recent_gets_follow(struct recent_gets *self, const struct node *node, uint6
         return;
     const uint64_t now_ns = clock_monotonic_ns();
     for (struct recent_get *place = self->each; place < self->each + RECENT_GETS; place++) {
-        const uint64_t wanted = MAX(place->wanted, time);
-        if (!is_fresh(place, now_ns)) {
+        if (!is_fresh(place, now_ns))
             drop(self, place);
-        } else if (place->wanted != 0 && !place->ended && place->until < wanted && !extend(place, node, wanted)) {
-            place->ended = true;
-            place->until = 0;
-        }
+        else if (place->wanted != 0 && !place->ended)
+            extend(place, node, MAX(place->wanted, time), stamp_of(self));
     }
     pthread_mutex_unlock(&self->lock);
+}
+
+void recent_gets_deposed(struct recent_gets *self)
+{
+    atomic_fetch_add(&self->depositions, 1);
 }

@@ -1,15 +1,16 @@
 /* The objects that runs have just read, so that a further get needs no request and none of its four thread switches.
  *
  * An object answers only the cuts for which the reactor has seen, in a shard that this node leads, that it is still its
- * key's last version. It does so only for a moment after the request that fetched it, because retention and purges also
- * change the past. Permissions and evidence are the runtime's, which asks here as it would ask a shard. */
+ * key's last version. After a purge or the loss of a leadership, the reactor must look again. An object lasts only for
+ * a moment after the request that fetched it, because retention also changes the past. Permissions and evidence are the
+ * runtime's, which asks here as it would ask a shard. */
 #ifndef NODE_RECENT_GETS_H
 #define NODE_RECENT_GETS_H
 
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "core/lambda/lambda.h"
+#include "core/lambda/resources/resources.h"
 
 #define RECENT_GETS 16U
 
@@ -18,12 +19,13 @@ struct node;
 struct recent_gets {
     pthread_mutex_t lock;
     atomic_uint count; /* of objects; the reactor takes no lock while it is 0 */
+    _Atomic uint64_t depositions;
     struct recent_get {
         struct lambda_object object; /* without an owner, the place is free */
         uint64_t read_ns;            /* monotonic: when its request began */
-        uint64_t until;              /* it is the last version up to this timestamp */
+        struct resource_span span;   /* what the reactor has seen of its key */
+        uint64_t stamp;              /* the number of purges and depositions at that time */
         uint64_t wanted;             /* the latest cut that it could not answer; 0: it was read only once */
-        uint64_t checked;            /* the timestamp of the shard's last entry when the reactor looked the key up */
         bool ended;                  /* the reactor has found another version, or cannot tell */
     } each[RECENT_GETS];
 };
@@ -40,5 +42,7 @@ void recent_gets_add(struct recent_gets *self, const struct lambda_object *objec
 
 /* Reactor: before it offers an event with this timestamp, and with 0 in each round. Never waits for the lock. */
 void recent_gets_follow(struct recent_gets *self, const struct node *node, uint64_t time);
+/* Reactor: this node no longer leads some shard, so it may miss a purge there. */
+void recent_gets_deposed(struct recent_gets *self);
 
 #endif

@@ -103,6 +103,38 @@ def test_a_purge_or_a_new_pool_ends_what_runs_see(cluster, client):
         assert [each["seen"] for each in outputs(cluster, client, name, 20 * done + 20)[-20:]] == [stored(client, setting)] * 20
 
 
+POLLER = """
+import os, sluice_lambda
+name, flag = (sluice_lambda.config()[each] for each in ("name", "flag"))
+
+def seen(context):
+    try:
+        return bytes(context.get(name + "/secret").value).decode()
+    except Exception:
+        return "nothing"
+
+@sluice_lambda.on_prefix(name + "/in/")
+def read(event, context):
+    before = {seen(context) for _ in range(20)}
+    open(flag + ".reading", "w").close()
+    while not os.path.exists(flag):
+        seen(context)
+    context.put(name + "/out", [*before, seen(context)])
+"""
+
+
+@pytest.mark.parametrize("cluster", [1], indirect=True)  # a follower may apply the purge after its response
+def test_a_run_from_before_a_purge_no_longer_gets_the_value(cluster, client, tmp_path):
+    name, flag = fresh_name(), tmp_path / "purged"
+    client.put(f"{name}/secret", "the combination")
+    install_lambda(cluster, name, POLLER, config={"name": name, "flag": str(flag)}, isolation="inprocess", deadline_ms=60000)
+    client.put(f"{name}/in/a", "go")
+    cluster.wait_for((tmp_path / "purged.reading").exists, PATIENCE_S, "the run does not begin")
+    client.purge(f"{name}/secret")
+    flag.touch()
+    assert outputs(cluster, client, name, 1)[0][-1] == "nothing"
+
+
 def test_a_shared_object_needs_permission_and_is_evidence(cluster, client):
     setting = fresh_name()
     client.put(setting, "secret")
