@@ -73,7 +73,7 @@ def test_the_chain_of_another_store_is_neither_pruned_nor_hidden(tmp_path):
 def test_a_chain_ages_while_the_stores_clock_is_ahead(tmp_path):
     folder = tmp_path / "backups"
     with ahead(tmp_path) as store:
-        for period in "1m", "1m", "1ms":
+        for period in "7d", "7d", "1ms":
             store.works("backup", "--keep", "2", "--full-every", period, folder)
     assert kinds(folder) == ["full", "incremental", "full"]
 
