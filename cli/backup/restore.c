@@ -434,6 +434,20 @@ static int install_lambdas(struct restore *self)
     return code;
 }
 
+static void list_backlog(struct restore_site *site, const json_t *lambda)
+{
+    const json_int_t count = json_integer_value(json_object_get(lambda, "queued"));
+    const uint64_t oldest_ns = backup_time(lambda, "oldest_ns");
+    char oldest[CLOCK_TEXT_BYTES];
+    clock_format_rfc3339(oldest_ns, oldest);
+    if (oldest_ns == 0)
+        restore_site_omit(site, "the backlog of the lambda %s, which was behind or did not run",
+                          backup_text(lambda, "name"));
+    else if (site->at == 0 || oldest_ns <= site->at)
+        restore_site_omit(site, "up to %lld waiting event%s of the lambda %s, from %s on", (long long)count,
+                          restore_plural((size_t)count), backup_text(lambda, "name"), oldest);
+}
+
 static void list_lambdas_omitted(struct restore *self)
 {
     const json_t *lambdas = backup_lambdas_list(chosen_lambdas(self), "lambdas");
@@ -453,8 +467,9 @@ static void list_lambdas_omitted(struct restore *self)
         return;
     }
     for (size_t i = 0; i < json_array_size(waiting); i++)
-        restore_site_omit(&self->site, "the backlog of the lambda %s, which was behind or did not run",
-                          backup_text(json_array_get(waiting, i), "name"));
+        list_backlog(&self->site, json_array_get(waiting, i));
+    if (json_array_size(lambdas) > 0 && self->at != 0 && self->at < backup_time(chosen_lambdas(self)->begin, "at_ns"))
+        restore_site_omit(&self->site, "any events that waited at the restored time, and ran before the next backup");
     if (json_array_size(lambdas) > 0)
         restore_site_omit(&self->site, "any runs of lambdas that were unfinished at the time of the backup");
 }
@@ -630,7 +645,8 @@ int cli_restore(int argc, char **argv)
             "unless it holds an earlier part of the same restore: after an interruption, run the same command "
             "again. The token needs the admin role. --timeout applies to each request (default: 60 seconds).\n"
             "With --only-lambdas, an --at between two backups, or a store whose pools differ from the backup's, the "
-            "command moves versions instead, without waiting events and causes. It then needs twice the size of the "
+            "command moves versions instead, without waiting events and causes. It then needs at least twice the size "
+            "of the "
             "backups in $TMPDIR or /var/tmp.\n" CLI_TIME_DOC "Examples:\n"
             "  sluice restore /backups/farm\n"
             "  sluice restore --at 2026-11-23T02:40:00Z /backups/farm\n"

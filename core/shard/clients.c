@@ -6,6 +6,7 @@
 #include "core/shard/image/image__.h"
 #include "core/shard/machine/machine_runs.h"
 #include "core/shard/read/read__.h"
+#include "core/shard/retention/missed.h"
 #include "core/shard/retention/pins.h"
 #include "core/shard/write/lateness.h"
 #include "core/shard/write/quota.h"
@@ -13,6 +14,7 @@
 #include "protocol/event_time/progress.h"
 #include "protocol/lambda/call.h"
 #include "protocol/lambda/files/model_trial.h"
+#include "protocol/lambda/waiting.h"
 #include "protocol/map/quota.h"
 
 static void serve_outbox(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
@@ -134,6 +136,9 @@ static void dispatch(struct host *self, void *link, const struct wire_header *he
         break;
     case WIRE_IMAGE_READ:
         image__serve(replica, link, header, body);
+        break;
+    case WIRE_WAITING_COUNT:
+        missed__serve_count(replica, link, header, body);
         break;
     case WIRE_PINS:
         pins__serve(replica, link, header);

@@ -11,6 +11,23 @@
 #include <stdint.h>
 #include <string.h>
 
+/* A type of core RPC, to a shard's leader in a store that a restore has paused. It counts the events that a lambda has
+ * not recorded as finished. The body is a waiting_request, and the reply a waiting_count. */
+#define WIRE_WAITING_COUNT 45
+
+struct waiting_request {
+    uint64_t lambda; /* its index in the map, which a paused store keeps */
+    uint64_t from;   /* 0, or the `next` of the previous reply */
+};
+_Static_assert(sizeof(struct waiting_request) == 16, "frozen layout");
+
+struct waiting_count {
+    uint64_t events;
+    uint64_t oldest_ns; /* of those */
+    uint64_t next;      /* 0: there are no more */
+};
+_Static_assert(sizeof(struct waiting_count) == 24, "frozen layout");
+
 /* The key of LAMBDAS records in a backup. Each has lines of JSON: events with their `lambda`. */
 #define WAITING_RECORD_KEY "_sluice/waiting"
 

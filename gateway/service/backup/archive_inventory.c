@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/admin/mirror.h"
+#include "client/lambda/waiting.h"
 #include "core/base/panic.h"
 #include "gateway/service/backup/archive__.h"
 #include "gateway/service/call.h"
@@ -142,6 +144,8 @@ bool archive__ask_inventory(struct archive_writer *writer)
         return false;
     if (self->list == INVENTORY_TOKENS) {
         ask_tokens(writer, NULL);
+    } else if (self->list == INVENTORY_LAMBDAS && sluice__map(writer->client)->image.phase == MAP_IMAGE_PAUSED) {
+        sluice__waiting_count(writer->client, &writer->call, on_list, writer); /* no lambda runs that could tell */
     } else {
         self->call.operation = operation_of(self->list);
         self->call.store = writer->call;

@@ -148,6 +148,11 @@ void sluice__pin_advance(struct sluice__pin *self, uint32_t pool)
     (void)self, (void)pool;
 }
 
+void sluice__waiting_count(struct sluice_client *, const struct sluice_call *, sluice_done, void *)
+{
+    abort(); /* the fake store is never paused */
+}
+
 void sluice__waiting_resume(struct sluice_client *client, const struct sluice_call *call, const char *page, size_t size,
                             sluice_done done, void *arg)
 {
