@@ -535,6 +535,7 @@ struct left {
     bool later; /* nothing waits for the disk: group__erase_noted goes on */
     uint64_t epoch, promised;
     uint64_t since, instance; /* replicas before this instance are void */
+    bool early;               /* a later note makes this one durable */
 };
 
 /* The data go, and two words stay, which are on the disk before the data are not. What this node promised binds it also
@@ -577,7 +578,7 @@ static enum sluice_status note_left(struct host *self, const struct left *left)
     }
     if (!left->memory_only) {
         host__submit(self);
-        if (self->env.persist_wait != NULL)
+        if (self->env.persist_wait != NULL && !left->early)
             status = self->env.persist_wait(self->env.arg);
     }
     if (status == SLUICE_OK)
@@ -592,7 +593,7 @@ uint64_t group__latest_epoch(struct host *self, uint32_t group)
 }
 
 enum sluice_status group__note_founded(struct host *self, const struct host_group *group, uint64_t instance,
-                                       uint64_t ballot, uint64_t step)
+                                       uint64_t ballot, uint64_t step, bool early)
 {
     const struct host__recovered *recovered = recovered_of(self, group->group, false);
     if (recovered != NULL && recovered->promised > ballot)
@@ -600,6 +601,7 @@ enum sluice_status group__note_founded(struct host *self, const struct host_grou
     return note_left(self, &(struct left){.group = group->group,
                                           .memory_only = group->memory_only,
                                           .epoch = group->epoch,
+                                          .early = early,
                                           .promised = ballot + step,
                                           .since = group->since,
                                           .instance = instance});

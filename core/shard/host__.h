@@ -382,9 +382,10 @@ uint64_t group__next_instance(const struct host *self);
 /* The latest epoch that the WAL has of a group that is not open; 0: none. */
 uint64_t group__latest_epoch(struct host *self, uint32_t group);
 /* Durably: the store has a group that is not open yet, and in which the replica `instance` votes. It has promised a
- * ballot that is `step` above `ballot`, and above all of this node's earlier promises. */
+ * ballot that is `step` above `ballot`, and above all of this node's earlier promises. With `early`, only the next call
+ * without it makes that durable. */
 enum sluice_status group__note_founded(struct host *self, const struct host_group *group, uint64_t instance,
-                                       uint64_t ballot, uint64_t step) SLUICE_MUST_CHECK;
+                                       uint64_t ballot, uint64_t step, bool early) SLUICE_MUST_CHECK;
 void group__tick_all(struct host *self);
 
 /* replica.c: `node` leads the group now; 0: nobody is known to. */

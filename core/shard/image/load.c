@@ -251,7 +251,8 @@ static enum sluice_status found(struct host *host, const struct image_order *ord
     const struct host_group group = {
         .group = self->group, .epoch = self->epoch, .memory_only = self->is_volatile, .since = order->since};
     if (status == SLUICE_OK)
-        status = group__note_founded(host, &group, instance, self->ballot, BALLOT_STEP);
+        status =
+            group__note_founded(host, &group, instance, self->ballot, BALLOT_STEP, order->step == IMAGE_FOUND_EARLY);
     self->founded = status == SLUICE_OK;
     return status;
 }
