@@ -1083,7 +1083,7 @@ paths:
       description: >-
         `Sluice-Timeout` limits how long the backup may make no progress, not its total duration. The default is 60 s.
         An admin gets an image of the whole store. Any other caller, and a request that names a time or leaves something out,
-        gets a copy of versions. Both continue past corrupt values: an image counts them in its END block, and a copy names them in NOTE blocks.
+        gets a copy of versions. Both continue past corrupt values, and name them in NOTE blocks.
         An incremental backup has the kind of its `since`. If that backup cannot be continued, the response is 410; make a full backup.
       parameters:
         - {name: at, in: query, description: Back up the store as of this time; the default is now., schema: {type: string}}

@@ -15,6 +15,7 @@
 #include "cli/backup/backup_site.h"
 #include "cli/backup/command.h"
 #include "cli/backup/image/chain.h"
+#include "cli/backup/image/restore.h"
 #include "cli/common/http.h"
 #include "cli/common/partial.h"
 #include "core/base/clock.h"
@@ -173,6 +174,8 @@ static bool write_held(struct backup *self)
     for (size_t i = 0; i < json_array_size(self->held_notes); i++)
         backup_notes_take(&self->notes, &self->common, json_array_get(self->held_notes, i), 0);
     json_array_clear(self->held_notes);
+    if (self->end != NULL && self->stream.reader.image)
+        backup_notes_take_end(&self->notes, &self->common, self->end);
     self->progress.bytes += self->held.size;
     self->progress.versions += self->held_versions;
     self->held.size = 0;
@@ -218,10 +221,8 @@ static bool take_block(void *arg, const struct backup_block *block, const uint8_
         backup_lambdas_take(&self->lambdas, body, block->body_size, 0);
     if (block->kind == BACKUP_END)
         self->end = json_loadb((const char *)body, block->body_size, 0, &error);
-    if (block->kind == BACKUP_END && self->stream.reader.image) {
+    if (block->kind == BACKUP_END && self->stream.reader.image)
         (void)json_object_update(self->begin, self->end); /* only now is its time known */
-        backup_notes_take_end(&self->notes, &self->common, self->end);
-    }
     if (block->kind == BACKUP_MARK) {
         free(self->mark);
         self->mark = cli_must(strndup((const char *)body, block->body_size));
@@ -640,8 +641,29 @@ static bool verify_chains(const struct backup *self, const struct backup_link *l
     return good;
 }
 
+/* It can be read only once. */
+static int verify_standard_input(const struct backup *self)
+{
+    const struct backup_link *const input = &(struct backup_link){.path = (char[]){"-"}};
+    struct backup_notes notes = {0};
+    struct backup_chain chain = {.common = &self->common};
+    bool good = false;
+    if (restore_images_are_piped())
+        good = check_images(&(struct backup_chain){.common = &self->common, .links = &input, .length = 1}, &notes);
+    else
+        good = backup_chain_check(&chain, !self->no_lambdas, &notes) != 0;
+    if (good)
+        puts("standard input: sound");
+    const int code = good ? backup_notes_verdict(&notes, &self->common, "the backup") : CLI_ERROR;
+    backup_notes_free(&notes);
+    backup_chain_close(&chain);
+    return code == CLI_OK ? CLI_OK : CLI_ERROR;
+}
+
 static int verify(const struct backup *self)
 {
+    if (self->path_count == 1 && strcmp(self->paths[0], "-") == 0)
+        return verify_standard_input(self);
     struct backup_link *links;
     size_t count, sound = 0;
     bool good = backup_links_read(&self->common, self->paths, self->path_count, &links, &count);
@@ -681,7 +703,8 @@ static void read_arguments(struct backup *self, int argc, char **argv)
             "  sluice backup --keep 4 /backups/farm\n"
             "  sluice backup --since /backups/farm --or-full /backups/farm\n"
             "  sluice backup --at -1h - | zstd > hour-ago.zst\n"
-            "  sluice backup --verify /backups/farm\n" CLI_EXIT_DOC};
+            "  sluice backup --verify /backups/farm\n"
+            "  zstdcat hour-ago.zst | sluice backup --verify -\n" CLI_EXIT_DOC};
     *self = (struct backup){.common.timeout_ms = CLI_PATIENCE_MS, .progress = {.verb = "backed up"}};
     cli_parse(&argp, argc, argv, self);
 }

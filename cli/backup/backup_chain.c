@@ -345,8 +345,7 @@ static bool reaches_back(const struct backup_chain *self)
     if (self->previous != NULL || self->at == 0 || self->at >= self->first_version)
         return true;
     clock_format_rfc3339(self->first_version, time);
-    cli_complain(self->common, "%s: no backup here reaches that time; the first version is of %s", self->file.path,
-                 time);
+    cli_complain(self->common, "no backup here reaches that time; the first version is of %s", time);
     return false;
 }
 

@@ -14,7 +14,8 @@
 
 bool backup_file_open(const struct cli_common *common, struct backup_file *self, const char *path)
 {
-    *self = (struct backup_file){.path = path, .file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re")};
+    const bool piped = strcmp(path, "-") == 0;
+    *self = (struct backup_file){.path = piped ? "standard input" : path, .file = piped ? stdin : fopen(path, "re")};
     if (self->file == NULL)
         cli_complain(common, "%s: %s", path, strerror(errno));
     return self->file != NULL;
@@ -44,6 +45,14 @@ int backup_file_next(const struct cli_common *common, struct backup_file *self)
     size_t got = fread(head, 1, sizeof(head), self->file);
     if (got == 0 && !self->reader.open && self->offset > 0 && !ferror(self->file))
         return 0;
+    if (self->offset == 0 && got >= sizeof(uint32_t) &&
+        memcmp(head, &(uint32_t){BACKUP_MAGIC}, sizeof(uint32_t)) != 0) {
+        cli_complain(
+            common,
+            "%s is not a Sluice backup, or its first bytes are corrupt; decompress or decrypt it first if needed",
+            self->path);
+        return -1;
+    }
     if (got < sizeof(head))
         return damaged(common, self, ferror(self->file) ? "it cannot be read" : "it ends before the backup does");
     if (backup_block_read(&self->reader, head, &self->block, &why) != SLUICE_OK)
@@ -253,6 +262,29 @@ static bool add_folder(const struct cli_common *common, const char *path, struct
     return good;
 }
 
+static bool is_among(char *const *paths, size_t count, const char *path)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(paths[i], path) == 0)
+            return true;
+    return false;
+}
+
+/* A manifest stands for the backup beside it, so a shell's wildcard can name all files of a folder. */
+static bool add_file(const struct cli_common *common, char *const *paths, size_t path_count, const char *path,
+                     struct backup_link **out, size_t *count)
+{
+    const char *suffix = strrchr(path, '.');
+    struct bytes backup = {0};
+    if (suffix != NULL && strcmp(suffix, ".json") == 0)
+        cli_must_status(bytes_printf(&backup, "%.*s.sluice", (int)(suffix - path), path));
+    const bool is_manifest = backup.size > 0 && access(cli_text(&backup), F_OK) == 0;
+    const bool good = (is_manifest && is_among(paths, path_count, cli_text(&backup))) ||
+                      add_link(common, is_manifest ? cli_text(&backup) : path, out, count);
+    bytes_free(&backup);
+    return good;
+}
+
 bool backup_links_read(const struct cli_common *common, char *const *paths, size_t path_count, struct backup_link **out,
                        size_t *count)
 {
@@ -260,9 +292,16 @@ bool backup_links_read(const struct cli_common *common, char *const *paths, size
     *out = NULL;
     *count = 0;
     for (size_t i = 0; good && i < path_count; i++) {
-        struct stat about;
-        bool folder = stat(paths[i], &about) == 0 && S_ISDIR(about.st_mode);
-        good = folder ? add_folder(common, paths[i], out, count) : add_link(common, paths[i], out, count);
+        struct stat about = {0};
+        (void)stat(paths[i], &about);
+        if (S_ISFIFO(about.st_mode)) {
+            cli_complain(common, "%s is a pipe, which cannot be read twice; send it to standard input, and give -",
+                         paths[i]);
+            good = false;
+        } else {
+            good = S_ISDIR(about.st_mode) ? add_folder(common, paths[i], out, count)
+                                          : add_file(common, paths, path_count, paths[i], out, count);
+        }
     }
     if (good && *count == 0) {
         cli_complain(common, "%s holds no backup (files whose names end with .sluice)", paths[0]);

@@ -1,6 +1,7 @@
 #include "cli/backup/backup_notes.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 bool backup_note_is(const json_t *note, const char *kind)
 {
@@ -26,8 +27,9 @@ void backup_notes_take(struct backup_notes *self, const struct cli_common *commo
         if (at != 0 && at < backup_time(note, "time_ns"))
             return;
         self->unreadable++;
-        cli_complain(common, "version %s of \"%s\" is not in the backup: its value was corrupt on all replicas",
-                     backup_text(note, "version"), backup_text(note, "key"));
+        const char *version = backup_text(note, "version"); /* a lost chunk does not tell it */
+        cli_complain(common, "%s%s of \"%s\" is not in the backup: its value was corrupt on all replicas",
+                     version[0] != '\0' ? "version " : "a version", version, backup_text(note, "key"));
     } else if (backup_note_is(note, "incomplete") || (at != 0 && at < backup_time(note, "until_ns"))) {
         self->incomplete = true;
         say_once(self, common, note, "may lack objects of that time: their versions were gone before the backup");
@@ -46,11 +48,15 @@ void backup_notes_take(struct backup_notes *self, const struct cli_common *commo
 
 void backup_notes_take_end(struct backup_notes *self, const struct cli_common *common, const json_t *end)
 {
+    const json_t *named = json_object_get(end, IMAGE_NOTES);
+    for (size_t i = 0; i < json_array_size(named); i++)
+        backup_notes_take(self, common, json_array_get(named, i), 0);
     const uint64_t lost = backup_time(end, "lost_entries");
-    self->unreadable += lost;
-    if (lost > 0)
-        cli_complain(common, "the backup of %s lacks %llu value%s that no replica could read", backup_text(end, "at"),
-                     (unsigned long long)lost, lost == 1 ? "" : "s");
+    const uint64_t unnamed = lost - MIN(lost, self->unreadable - self->before_image);
+    self->before_image = self->unreadable += unnamed;
+    if (unnamed > 0)
+        cli_complain(common, "the backup of %s lacks %llu%s value%s that no replica could read", backup_text(end, "at"),
+                     (unsigned long long)unnamed, unnamed < lost ? " more" : "", unnamed == 1 ? "" : "s");
 }
 
 int backup_notes_verdict(const struct backup_notes *self, const struct cli_common *common, const char *what)

@@ -4,17 +4,21 @@
 
 #include "cli/backup/backup_file.h"
 
+/* The member of an image's facts that collects its notes. */
+#define IMAGE_NOTES "notes_taken"
+
 /* Zero at first. */
 struct backup_notes {
-    json_t *said;        /* the messages that were printed, as keys */
-    uint64_t unreadable; /* versions */
-    bool incomplete;     /* a pool lacks objects of the wanted time */
+    json_t *said;          /* the messages that were printed, as keys */
+    uint64_t unreadable;   /* versions */
+    uint64_t before_image; /* those of earlier images */
+    bool incomplete;       /* a pool lacks objects of the wanted time */
 };
 
 bool backup_note_is(const json_t *note, const char *kind);
 /* Tells the user what the note means. `at` is the time to restore if that lies within the note's backup, or else 0. */
 void backup_notes_take(struct backup_notes *self, const struct cli_common *common, const json_t *note, uint64_t at);
-/* The same for the END document of an image, which counts what it lacks. */
+/* The same for an image's END document, which counts what it lacks, or for its facts. */
 void backup_notes_take_end(struct backup_notes *self, const struct cli_common *common, const json_t *end);
 /* The exit code for `what`, which has succeeded otherwise; it prints the reason. */
 int backup_notes_verdict(const struct backup_notes *self, const struct cli_common *common, const char *what);

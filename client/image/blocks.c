@@ -131,7 +131,8 @@ static void take_blocks(struct job *job)
                       "this block is not of the backup that is being restored; run the restore again");
             return;
         }
-        if (block.kind == BACKUP_MARK || (block.kind == BACKUP_SHARD && !send_part(&self->base, body, block.body_size)))
+        if (block.kind == BACKUP_MARK || block.kind == BACKUP_NOTE ||
+            (block.kind == BACKUP_SHARD && !send_part(&self->base, body, block.body_size)))
             continue;
         if (block.kind != BACKUP_SHARD)
             take_document(&self->base, &block, body);

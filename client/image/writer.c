@@ -265,14 +265,20 @@ static void take_cut(struct image_writer *self, const void *body, size_t size)
 static void take_part(struct image_writer *self, const uint8_t *body, size_t size)
 {
     struct image_response response;
-    if (size < sizeof(response)) {
+    if (size >= sizeof(response))
+        memcpy(&response, body, sizeof(response));
+    if (size < sizeof(response) || response.notes_size > size - sizeof(response)) {
         fail(self, SLUICE_INTERNAL, "a node sent a malformed part of a shard");
         return;
     }
-    memcpy(&response, body, sizeof(response));
+    const size_t part_at = sizeof(response) + response.notes_size;
+    for (size_t at = sizeof(response), length = 0; at < part_at; at += length + 1) {
+        length = strnlen((const char *)body + at, part_at - at);
+        put_block(self, BACKUP_NOTE, body + at, length, 0);
+    }
     struct shard *shard = &self->shards[self->current];
-    if (size > sizeof(response))
-        put_block(self, BACKUP_SHARD, body + sizeof(response), size - sizeof(response), response.versions);
+    if (size > part_at)
+        put_block(self, BACKUP_SHARD, body + part_at, size - part_at, response.versions);
     self->plan.versions += response.versions;
     self->plan.lost_entries += response.lost_entries;
     self->pass_bytes += size;

@@ -23,7 +23,7 @@ static bool has_kind(unsigned version, unsigned kind)
 {
     if (version == BACKUP_VERSION_IMAGE)
         return kind == BACKUP_BEGIN || kind == BACKUP_MARK || kind == BACKUP_END || kind == BACKUP_MAP ||
-               kind == BACKUP_SHARD;
+               kind == BACKUP_SHARD || kind == BACKUP_NOTE;
     unsigned kind_max = version < BACKUP_VERSION_LAMBDAS  ? BACKUP_END
                         : version < BACKUP_VERSION_CHUNKS ? BACKUP_LAMBDAS
                         : version < BACKUP_VERSION_NOTES  ? BACKUP_CHUNK

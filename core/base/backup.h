@@ -43,7 +43,7 @@ enum backup_kind {
     BACKUP_CHUNK = 6,
     BACKUP_NOTE = 7, /* body: a JSON document that says what the following blocks lack, see docs/design/formats.md */
     BACKUP_KEYS = 8, /* body: a JSON document with the keys that remain after a gap, see docs/design/formats.md */
-    /* An image has only these two besides BEGIN, MARK and END. */
+    /* An image has only these two besides BEGIN, MARK, NOTE and END. */
     BACKUP_MAP = 9,    /* body: a JSON document with the cluster map */
     BACKUP_SHARD = 10, /* body: a part of a shard; `count` is the number of users' versions that it completes */
 };

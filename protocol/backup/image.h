@@ -7,9 +7,10 @@
 
 #include <stdint.h>
 
-#define IMAGE_FORMAT         1
-#define IMAGE_END_BYTES      1024U /* of the END block's body, so that a reader finds it from the end of a file */
-#define IMAGE_PART_BYTES_MAX (2U << 20)
+#define IMAGE_FORMAT          1
+#define IMAGE_END_BYTES       1024U /* of the END block's body, so that a reader finds it from the end of a file */
+#define IMAGE_PART_BYTES_MAX  (2U << 20)
+#define IMAGE_FRAME_BYTES_MAX (8U << 20) /* of what a compressed message expands to */
 
 enum image_stage {
     IMAGE_CUT = 1,  /* of the map's group: its log up to a time. Never stored in a part */
@@ -25,8 +26,8 @@ struct image_part {
     uint16_t is_volatile;
     uint64_t epoch;
     uint32_t size, offset;
-    uint32_t crc; /* CRC32C of the whole message */
-    uint32_t reserved;
+    uint32_t crc;        /* CRC32C of the whole message */
+    uint32_t compressed; /* 1: what follows the message's head is a Zstandard frame with its size; otherwise 0 */
     /* Unless this is 0, a reader that has the entries up to this time lacks none up to the revision `after`. */
     uint64_t since_ns;
     uint64_t after;
@@ -57,9 +58,9 @@ struct image_response {
     uint64_t token;
     uint64_t position;
     uint32_t versions;     /* of users' keys, in the message that this part completes */
-    uint32_t lost_entries; /* the same for entries whose values no replica can read */
+    uint32_t lost_entries; /* the same for values that no replica can read */
     uint32_t done;         /* the stage is complete */
-    uint32_t reserved;
+    uint32_t notes_size; /* bodies of NOTE blocks that name those values precede the part, each ended by a zero byte */
 };
 _Static_assert(sizeof(struct image_response) == 32, "frozen layout");
 

@@ -139,7 +139,7 @@ class Site(Lab):
 
     @staticmethod
     def reports_loss(done, key):
-        """An image only counts its lost values."""
+        """An image only counts the lost values that it cannot name."""
         return key in done.stderr or "no replica could read" in done.stderr
 
     def back_up(self, whole=False):

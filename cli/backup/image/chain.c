@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/backup/backup_notes.h"
+
 bool image_follows(const struct cli_common *common, const struct backup_file *file, const json_t *previous)
 {
     const char *since = backup_text(file->begin, "since");
@@ -24,6 +26,8 @@ bool image_note_facts(const struct cli_common *common, const struct backup_file 
         json_decref(*facts);
         *facts = cli_must(json_copy(file->begin));
     }
+    if (kind == BACKUP_NOTE && json_array_append(json_object_get(*facts, IMAGE_NOTES), file->note) != 0)
+        (void)json_object_set_new(*facts, IMAGE_NOTES, cli_must(json_pack("[O]", file->note)));
     if (kind != BACKUP_MAP && kind != BACKUP_END)
         return true;
     json_auto_t *document = json_loadb((const char *)file->body.data, file->body.size, 0, NULL);

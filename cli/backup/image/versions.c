@@ -176,10 +176,11 @@ static int copy_images(const struct image_versions *self, const struct image_cha
         backup_progress(&copy.progress, true);
     }
     if (code != CLI_OK)
-        cli_complain(self->common,
-                     "the temporary store has failed. It needs twice the size of the backups in %s; set TMPDIR to use "
-                     "another folder",
-                     temporary_folder());
+        cli_complain(
+            self->common,
+            "the temporary store has failed. It needs at least twice the size of the backups in %s; set TMPDIR to use "
+            "another folder",
+            temporary_folder());
     *uploaded_ns = copy.lambdas.newest_ns;
     backup_lambdas_free(&copy.lambdas);
     bytes_free(&copy.stream.pending);

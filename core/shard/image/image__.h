@@ -22,6 +22,7 @@ struct image__message {
     struct buf *bytes; /* NULL: the stage needs no further message */
     struct image_part part;
     struct image_response response; /* for its last part */
+    struct bytes notes;             /* the same */
 };
 
 /* Starts once the replica has closed `fresh_ns`. NULL: no memory. */
@@ -30,6 +31,12 @@ struct image__source *image__source_create(struct replica *replica, const struct
 void image__source_destroy(struct image__source *self);
 /* AGAIN: call it in a later round. GONE: see WIRE_IMAGE_READ. CONFLICT: the stage must start again. */
 enum sluice_status image__source_next(struct image__source *self, struct image__message *out) SLUICE_MUST_CHECK;
+
+/* --- lost.c: the values that no replica can read --- */
+
+struct export_run;
+/* Counts those of the run in the message's response, and names them in its notes. */
+void image__note_lost(struct versions *versions, const struct export_run *run, struct image__message *message);
 
 /* --- load.c: the requests of a restore --- */
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <zstd.h>
 
 #include "core/base/crc.h"
 #include "core/shard/image/image__.h"
@@ -142,6 +143,28 @@ static enum sluice_status take_tail(struct image__loaded *self, const struct pee
 
 /* --- Messages --- */
 
+static enum sluice_status take_plain(struct image__loaded *self, const struct image_part *part,
+                                     const struct peer_snapshot *head, struct slice rest)
+{
+    return part->stage == IMAGE_TAIL ? take_tail(self, head, rest) : take_snapshot(self, head, rest);
+}
+
+static enum sluice_status take_compressed(struct image__loaded *self, const struct image_part *part,
+                                          const struct peer_snapshot *head, struct slice frame)
+{
+    const unsigned long long size = ZSTD_getFrameContentSize(frame.data, frame.size); /* its errors are huge */
+    if (size == 0 || size > IMAGE_FRAME_BYTES_MAX)
+        return SLUICE_INVALID;
+    uint8_t *plain = malloc(size);
+    if (plain == NULL)
+        return SLUICE_MEMORY;
+    const enum sluice_status status = ZSTD_decompress(plain, size, frame.data, frame.size) == size
+                                          ? take_plain(self, part, head, (struct slice){plain, size})
+                                          : SLUICE_INVALID;
+    free(plain);
+    return status;
+}
+
 static enum sluice_status take_message(struct image__loaded *self, const struct image_part *part, const uint8_t *data)
 {
     struct peer_snapshot head;
@@ -156,7 +179,7 @@ static enum sluice_status take_message(struct image__loaded *self, const struct 
     const struct slice rest = {data + sizeof(head), part->size - sizeof(head)};
     enum sluice_status status = SLUICE_OK;
     if (head.type != PEER_SNAPSHOT_BEGIN)
-        status = part->stage == IMAGE_TAIL ? take_tail(self, &head, rest) : take_snapshot(self, &head, rest);
+        status = (part->compressed != 0 ? take_compressed : take_plain)(self, part, &head, rest);
     if (status != SLUICE_OK || part->until_ns == 0)
         return status;
     if (head.upto > (part->stage == IMAGE_TAIL ? applied_of(self) : self->position))
@@ -171,7 +194,7 @@ enum sluice_status loaded__take(struct image__loaded *self, const struct image_p
                                 size_t size)
 {
     if (part->stage < IMAGE_PASS || part->stage > IMAGE_TAIL || part->size > MESSAGE_BYTES_MAX ||
-        part->offset > part->size || size > part->size - part->offset || self->founded)
+        part->compressed > 1 || part->offset > part->size || size > part->size - part->offset || self->founded)
         return SLUICE_INVALID;
     if (size == part->size)
         return take_message(self, part, data);

@@ -35,6 +35,7 @@ static void end_stage(struct image__reader *self)
 {
     image__source_destroy(self->source);
     buf_unref(self->message.bytes);
+    bytes_free(&self->message.notes);
     self->source = NULL;
     self->message = (struct image__message){0};
 }
@@ -96,14 +97,19 @@ static void send_part(struct image__reader *self)
     struct image_response response =
         last ? message->response : (struct image_response){.position = self->request.position};
     response.token = self->token = random_next(&host->random) | 1;
-    const struct slice parts[] = {{&response, sizeof(response)}, {&part, size > 0 ? sizeof(part) : 0}};
-    const struct wire_header header =
-        serve__header(host, self->header.request_id, part.shard, SLUICE_OK, 0, parts[0].size + parts[1].size + size);
-    serve__send(host, self->link, &header, parts, size > 0 ? 2 : 1, message->bytes, part.offset, size);
+    response.notes_size = last ? (uint32_t)message->notes.size : 0;
+    const struct slice parts[] = {
+        {&response, sizeof(response)},
+        {response.notes_size > 0 ? (const void *)message->notes.data : "", response.notes_size},
+        {&part, size > 0 ? sizeof(part) : 0}};
+    const struct wire_header header = serve__header(host, self->header.request_id, part.shard, SLUICE_OK, 0,
+                                                    parts[0].size + parts[1].size + parts[2].size + size);
+    serve__send(host, self->link, &header, parts, size > 0 ? 3 : 1, message->bytes, part.offset, size);
     self->link = NULL;
     message->part.offset += size;
     if (last) {
         buf_unref(message->bytes);
+        bytes_free(&message->notes);
         message->bytes = NULL;
     }
     if (response.done == 0)

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <zstd.h>
 
 #include "core/shard/common/common__.h"
 #include "core/shard/image/image__.h"
@@ -19,6 +20,8 @@
 #include "core/versions/step.h"
 
 constexpr uint32_t PAGE_KEYS = 1024;
+constexpr uint64_t SMALL_VALUE_BYTES = 4096;
+constexpr int COMPRESSION_LEVEL = -1; /* on readings, level 1 is slower and no smaller */
 
 enum step { STEP_START, STEP_RECORDS, STEP_ENTRIES, STEP_SURVIVORS, STEP_CAPTURED, STEP_DONE };
 
@@ -28,11 +31,12 @@ struct image__source {
     uint64_t fresh_ns;
     uint64_t id; /* of the list and the facts */
     enum step step;
-    uint64_t after;         /* the revision at which the range began */
-    uint64_t revision, end; /* what is left of it */
-    uint64_t record;        /* the next revision of STEP_RECORDS */
-    struct export_job *job; /* reads from `revision` on */
-    uint64_t stuck;         /* a job could not read on from this revision */
+    uint64_t after;           /* the revision at which the range began */
+    uint64_t revision, end;   /* what is left of it */
+    uint64_t record;          /* the next revision of STEP_RECORDS */
+    struct export_job *job;   /* reads from `revision` on */
+    struct export_job *ahead; /* reads on from the end of that */
+    uint64_t stuck;           /* a job could not read on from this revision */
     struct versions_fetch *fetch;
     bool listed;
     struct survivors_key listed_key;
@@ -57,6 +61,7 @@ void image__source_destroy(struct image__source *self)
     if (self == NULL)
         return;
     export_release(self->job);
+    export_release(self->ahead);
     versions_fetch_release(self->fetch);
     snapshot__state_drop(&self->state);
     free(self);
@@ -132,7 +137,6 @@ static void count_run(const struct export_run *run, struct image_response *out)
         const char *why = NULL;
         struct wire_operation_view view;
         size_t offset = 0;
-        out->lost_entries += items[i].entry.lost;
         if (items[i].made_count == 0 || wire_command_read(body->data, body->size, &command, &why) != SLUICE_OK)
             continue;
         for (uint32_t k = 0; k < items[i].made_count && wire_operation_next(command, &offset, &view); k++)
@@ -161,22 +165,71 @@ static enum sluice_status give_records(struct image__source *self, struct image_
     return status;
 }
 
-static enum sluice_status give_run(struct image__source *self, const struct export_run *run, struct image__message *out)
+/* Small values are mostly headers, which shrink to an eighth. Large values are often compressed already. The head
+ * stays plain, because the reactor completes it. */
+static void encode_run(struct export_run *run)
+{
+    constexpr size_t head = sizeof(struct peer_snapshot);
+    const size_t values = MAX(run->count, run->made.size / sizeof(struct export_made));
+    struct buf *plain = run->message = chunk__encode(run, (struct peer_snapshot){0});
+    if (plain == NULL || plain->size > IMAGE_FRAME_BYTES_MAX || run->bytes >= values * SMALL_VALUE_BYTES)
+        return;
+    struct buf *packed = buf_create(plain->size);
+    if (packed == NULL)
+        return;
+    const size_t size = ZSTD_compress(packed->data + head, plain->size - head, plain->data + head, plain->size - head,
+                                      COMPRESSION_LEVEL);
+    run->compressed = !ZSTD_isError(size);
+    if (run->compressed) {
+        memcpy(packed->data, plain->data, head);
+        run->message = buf_dup(packed->data, (uint32_t)(head + size));
+        buf_unref(plain);
+    }
+    buf_unref(packed);
+}
+
+static struct buf *take_message(const struct image__source *self, struct export_run *run)
+{
+    struct buf *message = run->message;
+    struct peer_snapshot head;
+    run->message = NULL;
+    memcpy(&head, message->data, sizeof(head));
+    head.epoch = self->replica->epoch;
+    head.id = self->id;
+    head.end = self->end;
+    memcpy(message->data, &head, sizeof(head));
+    return message;
+}
+
+static enum sluice_status give_run(struct image__source *self, struct export_run *run, struct image__message *out)
 {
     count_run(run, &out->response);
+    image__note_lost(self->replica->versions, run, out);
     if (self->request.stage == IMAGE_TAIL && (run->count != run->next - run->first || out->response.lost_entries > 0 ||
                                               run->first <= versions_gaps(self->replica->versions)))
         return SLUICE_GONE;
     self->revision = run->next;
+    out->part.compressed = run->message != NULL && run->compressed;
+    if (run->message != NULL)
+        return give(out, take_message(self, run));
     return give(out, chunk__encode(run, head_of(self, PEER_SNAPSHOT_ENTRIES)));
+}
+
+static struct export_job *start_job(const struct image__source *self, uint64_t first)
+{
+    struct host *host = self->replica->host;
+    if (first == 0 || first > self->end || first == self->stuck)
+        return NULL;
+    return export_start(&host->refill.exporter, self->replica->versions, first, self->end, host->options.snapshot_chunk,
+                        encode_run);
 }
 
 static void read_ahead(struct image__source *self)
 {
-    struct host *host = self->replica->host;
-    if (self->job == NULL && self->revision <= self->end && self->stuck != self->revision)
-        self->job = export_start(&host->refill.exporter, self->replica->versions, self->revision, self->end,
-                                 host->options.snapshot_chunk);
+    if (self->job == NULL)
+        self->job = start_job(self, self->revision);
+    if (self->job != NULL && self->ahead == NULL)
+        self->ahead = start_job(self, export_next(self->job));
 }
 
 static enum sluice_status give_entries(struct image__source *self, struct image__message *out)
@@ -184,13 +237,14 @@ static enum sluice_status give_entries(struct image__source *self, struct image_
     enum sluice_status status = SLUICE_AGAIN;
     read_ahead(self);
     if (self->job != NULL) {
-        const struct export_run *run = export_result(self->job);
+        struct export_run *run = export_result(self->job);
         if (run == NULL)
             return SLUICE_AGAIN;
         status = run->next > run->first ? give_run(self, run, out) : SLUICE_OK;
         self->stuck = run->stuck ? run->next : 0;
         export_release(self->job);
-        self->job = NULL;
+        self->job = self->ahead;
+        self->ahead = NULL;
     } else if (versions_fetch_done(self->fetch)) {
         struct export_run run = {.first = self->revision, .next = self->revision};
         status = chunk__gather_step(self->replica, self->end, self->stuck == run.first, &run, &self->fetch);
@@ -310,6 +364,7 @@ enum sluice_status image__source_next(struct image__source *self, struct image__
                                     .stage = (uint16_t)request->stage,
                                     .is_volatile = self->replica->memory_only,
                                     .epoch = self->replica->epoch,
+                                    .compressed = out->part.compressed,
                                     .since_ns = request->position == 0 ? request->since_ns : 0,
                                     .after = self->after,
                                     .until_ns = done && request->stage != IMAGE_SEAL ? request->until_ns : 0};

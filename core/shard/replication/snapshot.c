@@ -250,7 +250,7 @@ static enum sluice_status send_entries(struct replica *self, struct host__sendin
     if (sending->job == NULL) {
         if (sending->stuck != sending->revision)
             sending->job = export_start(&self->host->refill.exporter, self->versions, sending->revision, sending->end,
-                                        self->host->options.snapshot_chunk);
+                                        self->host->options.snapshot_chunk, NULL);
         return sending->job != NULL ? SLUICE_OK : gather_and_send(self, sending, now);
     }
     const struct export_run *run = export_result(sending->job);

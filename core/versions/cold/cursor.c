@@ -115,10 +115,13 @@ enum sluice_status cursor_find(struct cursor *self, struct slice key, uint64_t n
 {
     if (move_in_page(self, key, number))
         return self->page_status;
-    cursor_deinit(self);
+    if (!self->keeps_state || self->bounded == NULL) {
+        cursor_deinit(self);
+        self->options = self->bounded = rocksdb_readoptions_create();
+        rocksdb_readoptions_set_prefix_same_as_start(self->bounded, 1);
+    }
+    /* An iterator reads its bound from these options at each seek. */
     const size_t size = cold__index_key(self->bound, self->group, key, number - MIN(number, PAGE_ROWS_MAX));
-    self->options = self->bounded = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_prefix_same_as_start(self->bounded, 1);
     rocksdb_readoptions_set_iterate_upper_bound(self->bounded, (const char *)self->bound, size);
     cursor_seek(self, key, number);
     const enum sluice_status status = cursor_in(self, key) ? self->page_status : cursor_status(self);

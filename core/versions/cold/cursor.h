@@ -17,6 +17,7 @@ struct cursor {
     const rocksdb_readoptions_t *options;
     rocksdb_iterator_t *iterator;   /* NULL before the first seek */
     rocksdb_readoptions_t *bounded; /* cursor_find's */
+    bool keeps_state;               /* cursor_find reuses its iterator, and so sees no later state */
     struct copy_reader copies;
     bool loaded; /* the page's copy has been read, with this result: */
     enum sluice_status copy_status;

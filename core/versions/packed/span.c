@@ -120,21 +120,41 @@ static enum sluice_status load_span(const struct cold *cold, uint32_t group, uin
     return check_directory(name, (struct slice){stored, size}, out);
 }
 
-enum sluice_status span_read(const struct cold *cold, uint32_t group, uint64_t revision, struct span *out)
+static _Atomic(struct cached_span *) *span_place(const struct cold *cold, uint32_t group, uint64_t revision)
 {
-    _Atomic(struct cached_span *) *place = &cold->blocks->spans[(revision / SPAN_SLOTS + group) % CACHE_SLOTS];
+    return &cold->blocks->spans[(revision / SPAN_SLOTS + group) % CACHE_SLOTS];
+}
+
+/* Takes the directory out of the cache, and `*status` says whether it is readable. NULL: it must be loaded. */
+static struct cached_span *span_take(const struct cold *cold, uint32_t group, uint64_t revision,
+                                     enum sluice_status *status)
+{
     const uint64_t state = state_of(cold);
-    struct cached_span *cached = state == 0 ? NULL : atomic_exchange(place, NULL);
+    struct cached_span *cached = state == 0 ? NULL : atomic_exchange(span_place(cold, group, revision), NULL);
     if (state != 0 && cached == NULL)
         cached = calloc(1, sizeof(*cached));
     if (cached == NULL)
-        return load_span(cold, group, revision, out);
-    enum sluice_status status = SLUICE_OK;
+        return NULL;
+    *status = SLUICE_OK;
     if (cached->state != state || cached->span.group != group || revision - cached->span.first >= SPAN_SLOTS)
-        status = load_span(cold, group, revision, &cached->span);
-    cached->state = status == SLUICE_OK ? state : 0;
+        *status = load_span(cold, group, revision, &cached->span);
+    cached->state = *status == SLUICE_OK ? state : 0;
+    return cached;
+}
+
+static void span_put_back(const struct cold *cold, struct cached_span *cached)
+{
+    free(atomic_exchange(span_place(cold, cached->span.group, cached->span.first), cached));
+}
+
+enum sluice_status span_read(const struct cold *cold, uint32_t group, uint64_t revision, struct span *out)
+{
+    enum sluice_status status = SLUICE_OK;
+    struct cached_span *cached = span_take(cold, group, revision, &status);
+    if (cached == NULL)
+        return load_span(cold, group, revision, out);
     *out = cached->span;
-    free(atomic_exchange(place, cached));
+    span_put_back(cold, cached);
     return status;
 }
 
@@ -315,23 +335,38 @@ enum sluice_status span_file_entry(const struct cold *cold, struct slice stored,
 
 /* ---- Entries ---- */
 
-static enum sluice_status read_entry(const struct cold *cold, uint32_t group, uint64_t revision, struct entry *out)
+static enum sluice_status listed_entry(const struct cold *cold, const struct span *span, uint64_t revision,
+                                       struct entry *out)
 {
-    struct span span;
     uint8_t stored[SPAN_ENTRY_BYTES_MAX];
     const size_t slot = revision % SPAN_SLOTS;
-    enum sluice_status status = span_read(cold, group, revision, &span);
-    if (status != SLUICE_OK || span.left[slot] == 0)
-        return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
-    if (!span_in_file(&span, slot))
-        return table_entry(cold, &span, slot, out);
-    const size_t head = span_head(&span, slot);
-    const uint32_t size = (uint32_t)span.size[slot];
-    status = span_read_file_block(cold, &span, head, span_file_offset(&span, head, slot), size, cold->fetches == NULL,
-                                  stored);
+    if (span->left[slot] == 0)
+        return SLUICE_NOT_FOUND;
+    if (!span_in_file(span, slot))
+        return table_entry(cold, span, slot, out);
+    const size_t head = span_head(span, slot);
+    const uint32_t size = (uint32_t)span->size[slot];
+    const enum sluice_status status =
+        span_read_file_block(cold, span, head, span_file_offset(span, head, slot), size, cold->fetches == NULL, stored);
     if (status == SLUICE_AGAIN && !nowait_missed())
-        return fetches__entry(cold->fetches, cold, group, revision, out);
-    return status != SLUICE_OK ? status : span_file_entry(cold, (struct slice){stored, size}, group, revision, out);
+        return fetches__entry(cold->fetches, cold, span->group, revision, out);
+    return status != SLUICE_OK ? status
+                               : span_file_entry(cold, (struct slice){stored, size}, span->group, revision, out);
+}
+
+/* Copying the directory would cost more than reading a small entry. */
+static enum sluice_status read_entry(const struct cold *cold, uint32_t group, uint64_t revision, struct entry *out)
+{
+    struct span own;
+    enum sluice_status status = SLUICE_OK;
+    struct cached_span *cached = span_take(cold, group, revision, &status);
+    if (cached == NULL)
+        status = load_span(cold, group, revision, &own);
+    if (status == SLUICE_OK)
+        status = listed_entry(cold, cached != NULL ? &cached->span : &own, revision, out);
+    if (cached != NULL)
+        span_put_back(cold, cached);
+    return status;
 }
 
 enum sluice_status span_entry(const struct cold *cold, uint32_t group, uint64_t revision, struct entry *out)

@@ -1,8 +1,9 @@
 /* Exports a run of entries:
  *
  * 1. The reactor queues a job with a copy of what it needs from the shard.
- * 2. A thread reads the deduplication records, then each entry and the versions that it made.
- * 3. It stops at a limit of the run or at a failed read, and wakes the reactor.
+ * 2. A thread reads the deduplication records, and then the entries, up to a limit of the run or a failed read.
+ * 3. It looks up the versions that they made, key by key, so that one seek serves all versions in a page of the index.
+ * 4. It encodes the run if the caller wants that, and wakes the reactor.
  *
  * Invariants: a run has one outcome for each operation of its entries, also after a failed read. A job counts as
  * pending until it is done, so a drained exporter has an empty queue. */
@@ -10,10 +11,12 @@
 
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "core/base/audit.h"
 #include "core/base/crc.h"
+#include "core/versions/cold/cursor.h"
 #include "core/versions/cold/store__.h"
 #include "core/versions/memory.h"
 #include "core/versions/versions__.h"
@@ -21,16 +24,19 @@
 #define THREADS     3u
 #define GUESS_SLOTS (1u << 16)
 #define NUMBER_BITS 48
+#define DENSE_RUN   32u /* for so many versions of a key, a seek is cheaper than the cache of records */
 
 struct export_job {
     struct exporter *exporter;
     STAILQ_ENTRY(export_job) in_queue;
+    _Atomic uint64_t next;      /* see export_next */
     atomic_bool done, released; /* set under the mutex; the later of the two frees the job */
     /* Copies, since the shard may be closed meanwhile. */
     struct cold cold;
     uint64_t last, gaps;
     uint32_t group, bytes_max, dedup_second;
     bool dedup_used;
+    export_encode encode;
     export_fact each_fact;
     const rocksdb_snapshot_t *snapshot; /* of the facts */
     struct export_run run;
@@ -58,6 +64,7 @@ void export_run_deinit(struct export_run *self)
     bytes_free(&self->made);
     bytes_free(&self->records);
     bytes_free(&self->facts.bytes);
+    buf_unref(self->message);
 }
 
 /* As versions_here, at the entry's time. */
@@ -72,6 +79,12 @@ static const struct wire_command *command_of(const struct entry *entry)
         wire_command_read(entry->body->data, entry->body->size, &command, &why) != SLUICE_OK)
         return NULL;
     return command->kind == WIRE_COMMAND_WRITE || command->kind == WIRE_COMMAND_RESTORE ? command : NULL;
+}
+
+static uint64_t sent_bytes(const struct entry *entry, size_t operations)
+{
+    return sizeof(struct entry_header) + (1 + operations) * sizeof(uint64_t) +
+           (entry->body != NULL ? wire_pad(entry->body->size) : 0);
 }
 
 /* The entry says what was requested. Only the index knows the outcome: no version, if a condition failed. */
@@ -105,9 +118,9 @@ static enum sluice_status add_entry(struct export_run *self, const struct entry 
         return status;
     }
     self->count++;
-    self->bytes += sizeof(struct entry_header) + (1 + item.made_count) * sizeof(uint64_t);
+    self->bytes += sent_bytes(entry, item.made_count);
     if (entry->body != NULL)
-        self->bytes += wire_pad(buf_ref(entry->body)->size);
+        buf_ref(entry->body);
     return SLUICE_OK;
 }
 
@@ -140,30 +153,128 @@ enum sluice_status export_run_add_records(struct export_run *self, struct versio
 
 /* ---- The threads ---- */
 
-static enum sluice_status find_stored(void *arg, struct slice key, uint64_t number, const struct entry *entry,
-                                      struct version *out)
+/* What one operation made. */
+struct lookup {
+    struct slice key; /* in the entry */
+    uint64_t number;  /* 0: unknown */
+    uint64_t revision, time;
+    enum sluice_status status;
+    struct version found; /* it owns nothing */
+};
+
+/* The entries that a job has read. They precede all lookups, or a version could be found whose value has gone. */
+struct batch {
+    struct entry entries[EXPORT_ENTRIES_MAX];
+    uint32_t count;
+    uint64_t next, bytes;
+    struct bytes lookups; /* struct lookup, in the order of the log */
+    size_t taken;         /* of those */
+};
+
+/* `dense`: many versions of the key follow. */
+static bool made_by(struct cursor *cursor, struct lookup *lookup, uint64_t number, bool dense)
 {
-    const struct export_job *job = arg;
     struct cold_found found;
-    if (number != 0)
-        return cold_by_version(&job->cold, job->group, key, number, false, out);
+    const bool direct = dense || (cursor_in(cursor, lookup->key) && number - cursor->page.first < cursor->page.count);
+    if ((direct ? cursor_find(cursor, lookup->key, number) : cold__find_by(cursor, lookup->key, number, &found)) !=
+        SLUICE_OK)
+        return false;
+    const struct cold_record *record = direct ? &cursor_row(cursor)->record : &found.record;
+    lookup->found = (struct version){
+        .version = number, .flags = record->flags, .revision = record->revision, .operation = record->operation};
+    return record->revision == lookup->revision && record->revision <= cursor->cold->until;
+}
+
+static void look_up(const struct export_job *job, struct cursor *cursor, struct lookup *lookup, bool dense)
+{
     /* The rest of the hash, above the number, tells keys apart that share a slot. */
-    const uint64_t hash = crc32c(key.data, key.size), tag = hash / GUESS_SLOTS << NUMBER_BITS;
+    const uint64_t hash = crc32c(lookup->key.data, lookup->key.size), tag = hash / GUESS_SLOTS << NUMBER_BITS;
     _Atomic uint64_t *guess = &job->exporter->guesses[hash % GUESS_SLOTS];
-    enum sluice_status status = SLUICE_OK;
-    number = atomic_load_explicit(guess, memory_order_relaxed) ^ tag;
-    if (number == 0 || number >> NUMBER_BITS != 0)
+    uint64_t number = lookup->number != 0 ? lookup->number : atomic_load_explicit(guess, memory_order_relaxed) ^ tag;
+    if (number == 0 || (lookup->number == 0 && number >> NUMBER_BITS != 0))
         number = 1;
-    if (cold__find(&job->cold, job->group, key, number, &found) == SLUICE_OK && found.record.revision == entry->index)
-        *out = (struct version){.version = number,
-                                .flags = found.record.flags,
-                                .revision = entry->index,
-                                .operation = found.record.operation};
-    else
-        status = cold_by_time(&job->cold, job->group, key, entry->time, UINT64_MAX, false, out);
-    if (status == SLUICE_OK)
-        atomic_store_explicit(guess, (out->version + 1) ^ tag, memory_order_relaxed);
-    return status;
+    if (lookup->key.size > KEY_BYTES_MAX || !made_by(cursor, lookup, number, dense)) {
+        struct version version;
+        lookup->status =
+            lookup->number != 0
+                ? cold_by_version(&job->cold, job->group, lookup->key, number, false, &version)
+                : cold_by_time(&job->cold, job->group, lookup->key, lookup->time, UINT64_MAX, false, &version);
+        if (lookup->status != SLUICE_OK)
+            return;
+        lookup->found = (struct version){.version = version.version,
+                                         .flags = version.flags,
+                                         .revision = version.revision,
+                                         .operation = version.operation};
+        version_release(&version);
+    }
+    atomic_store_explicit(guess, (lookup->found.version + 1) ^ tag, memory_order_relaxed);
+}
+
+static int by_key(const struct lookup *left, const struct lookup *right)
+{
+    const int order = memcmp(left->key.data, right->key.data, MIN(left->key.size, right->key.size));
+    return order != 0 ? order : (left->key.size > right->key.size) - (left->key.size < right->key.size);
+}
+
+static int by_key_and_place(const void *a, const void *b)
+{
+    const struct lookup *left = *(const struct lookup *const *)a, *right = *(const struct lookup *const *)b;
+    const int order = by_key(left, right);
+    return order != 0 ? order : (left > right) - (left < right);
+}
+
+static enum sluice_status look_up_all(const struct export_job *job, struct batch *batch)
+{
+    const size_t count = batch->lookups.size / sizeof(struct lookup);
+    struct lookup **sorted = memory__allocate((count + 1) * sizeof(*sorted));
+    struct cursor cursor;
+    bool in_order = true;
+    if (sorted == NULL)
+        return SLUICE_MEMORY;
+    for (size_t i = 0; i < count; i++) {
+        sorted[i] = (struct lookup *)(void *)batch->lookups.data + i;
+        in_order = in_order && (i == 0 || by_key(sorted[i - 1], sorted[i]) <= 0);
+    }
+    if (!in_order)
+        qsort(sorted, count, sizeof(*sorted), by_key_and_place);
+    cursor_init(&cursor, &job->cold, job->group, job->cold.point);
+    cursor.keeps_state = true;
+    for (size_t i = 0; i < count; i++)
+        look_up(job, &cursor, sorted[i], i + DENSE_RUN < count && by_key(sorted[i], sorted[i + DENSE_RUN]) == 0);
+    cursor_deinit(&cursor);
+    free(sorted);
+    return SLUICE_OK;
+}
+
+static enum sluice_status take_lookup(void *arg, struct slice, uint64_t, const struct entry *, struct version *out)
+{
+    struct batch *batch = arg;
+    const struct lookup *lookup = (const struct lookup *)(const void *)batch->lookups.data + batch->taken++;
+    *out = lookup->found;
+    return lookup->status;
+}
+
+/* Takes the entry. */
+static enum sluice_status gather_entry(struct batch *batch, const struct entry *entry)
+{
+    const struct wire_command *command = command_of(entry);
+    struct wire_operation_view view;
+    size_t operations = 0;
+    for (size_t offset = 0; command != NULL && wire_operation_next(command, &offset, &view); operations++) {
+        const struct lookup lookup = {.key = {view.key, view.operation->key_size},
+                                      .number = command->kind == WIRE_COMMAND_RESTORE ? view.operation->if_version : 0,
+                                      .revision = entry->index,
+                                      .time = entry->time};
+        if (bytes_append(&batch->lookups, &lookup, sizeof(lookup)) != SLUICE_OK) {
+            batch->lookups.size -= operations * sizeof(lookup);
+            buf_unref(entry->body);
+            return SLUICE_MEMORY;
+        }
+    }
+    batch->entries[batch->count++] = *entry;
+    batch->bytes += sent_bytes(entry, operations);
+    batch->next++;
+    return SLUICE_OK;
 }
 
 static enum sluice_status read_records(struct export_job *job)
@@ -177,27 +288,23 @@ static enum sluice_status read_records(struct export_job *job)
 }
 
 /* An entry that is missing beyond `gaps` is lost, or was dropped since the job began. Only the reactor can tell. */
-static enum sluice_status read_next(struct export_job *job)
+static enum sluice_status read_next(const struct export_job *job, struct batch *batch)
 {
-    struct export_run *run = &job->run;
     struct entry entry;
-    enum sluice_status status = cold_entry(&job->cold, job->group, run->next, &entry);
-    if (status == SLUICE_OK) {
-        status = add_entry(run, &entry, find_stored, job);
-        buf_unref(entry.body);
-        run->next += status == SLUICE_OK;
-    } else if (status == SLUICE_NOT_FOUND && run->next <= job->gaps) {
-        const uint64_t last = MIN(job->last, job->gaps);
-        uint64_t found = 0;
-        status = cold_next(&job->cold, job->group, run->next, last, &found);
-        if (status == SLUICE_NOT_FOUND)
-            found = last + 1;
-        else if (status != SLUICE_OK || found == run->next)
-            return SLUICE_CORRUPT;
-        run->next = found;
-        return SLUICE_OK;
-    }
-    return status;
+    enum sluice_status status = cold_entry(&job->cold, job->group, batch->next, &entry);
+    if (status == SLUICE_OK)
+        return gather_entry(batch, &entry);
+    if (status != SLUICE_NOT_FOUND || batch->next > job->gaps)
+        return status;
+    const uint64_t last = MIN(job->last, job->gaps);
+    uint64_t found = 0;
+    status = cold_next(&job->cold, job->group, batch->next, last, &found);
+    if (status == SLUICE_NOT_FOUND)
+        found = last + 1;
+    else if (status != SLUICE_OK || found == batch->next)
+        return SLUICE_CORRUPT;
+    batch->next = found;
+    return SLUICE_OK;
 }
 
 static bool counts_match(const struct export_run *run)
@@ -213,12 +320,31 @@ static bool counts_match(const struct export_run *run)
 static void read_run(struct export_job *job)
 {
     struct export_run *run = &job->run;
+    struct batch batch = {.next = run->first};
     enum sluice_status status = job->dedup_used ? read_records(job) : SLUICE_OK;
-    while (status == SLUICE_OK && run->next <= job->last && run->count < EXPORT_ENTRIES_MAX &&
-           run->bytes < job->bytes_max && !atomic_load(&job->released))
-        status = read_next(job);
-    run->stuck = status != SLUICE_OK;
+    while (status == SLUICE_OK && batch.next <= job->last && batch.count < EXPORT_ENTRIES_MAX &&
+           batch.bytes < job->bytes_max && !atomic_load(&job->released))
+        status = read_next(job, &batch);
+    enum sluice_status added = look_up_all(job, &batch);
+    for (const struct entry *entry = batch.entries; entry < batch.entries + batch.count; entry++) {
+        if (added == SLUICE_OK) {
+            run->next = entry->index;
+            added = add_entry(run, entry, take_lookup, &batch);
+        }
+        buf_unref(entry->body);
+    }
+    bytes_free(&batch.lookups);
+    if (added == SLUICE_OK)
+        run->next = batch.next;
+    run->stuck = status != SLUICE_OK || added != SLUICE_OK;
     AUDIT(counts_match(run));
+    if (job->encode == NULL || atomic_load(&job->released))
+        return;
+    if (!run->stuck) {
+        atomic_store(&job->next, run->next);
+        store__ring_news(job->exporter->store);
+    }
+    job->encode(run);
 }
 
 static void read_facts(struct export_job *job)
@@ -360,7 +486,7 @@ static void enqueue(struct export_job *job)
 }
 
 struct export_job *export_start(struct exporter **exporter, struct versions *versions, uint64_t first, uint64_t last,
-                                uint32_t bytes_max)
+                                uint32_t bytes_max, export_encode encode)
 {
     const uint64_t indexed = versions->stored == NULL ? 0 : store__indexed(versions->stored);
     struct export_job *job = versions->stored == NULL || first > indexed ? NULL : job_create(exporter, versions);
@@ -369,6 +495,7 @@ struct export_job *export_start(struct exporter **exporter, struct versions *ver
     job->run.first = job->run.next = first;
     job->last = MIN(last, indexed);
     job->bytes_max = bytes_max;
+    job->encode = encode;
     enqueue(job);
     return job;
 }
@@ -392,6 +519,11 @@ struct export_job *export_start_facts(struct exporter **exporter, struct version
     job->run.facts.status = SLUICE_MEMORY;
     freeze_facts(job);
     return job;
+}
+
+uint64_t export_next(const struct export_job *job)
+{
+    return atomic_load(&job->next);
 }
 
 struct export_run *export_result(struct export_job *job)

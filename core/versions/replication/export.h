@@ -35,6 +35,8 @@ struct export_run {
     struct bytes made;         /* struct export_made, entry by entry */
     struct bytes records;      /* struct dedup_record; they may reach beyond `next` */
     struct export_facts facts; /* all that export_start_facts gives */
+    struct buf *message;       /* NULL, or what an export_encode has made of the run */
+    bool compressed;           /* the same */
 };
 void export_run_deinit(struct export_run *self);
 /* Adds an entry, whose versions the reactor looks up. A placeholder without any is left out. */
@@ -44,14 +46,19 @@ enum sluice_status export_run_add(struct export_run *self, struct versions *vers
 enum sluice_status export_run_add_records(struct export_run *self, struct versions *versions,
                                           uint64_t *last) SLUICE_MUST_CHECK;
 
+/* Called by the thread that has read the run, to spare the reactor that work. */
+typedef void (*export_encode)(struct export_run *run);
+
 struct exporter;
 struct export_job;
 /* Starts to read a run from `first` up to `last` at most, of about `bytes_max`. Creates `*exporter` if that is NULL.
- * NULL: only memory has `first`, or there is no thread to be had. */
+ * `encode` may be NULL. NULL: only memory has `first`, or there is no thread to be had. */
 struct export_job *export_start(struct exporter **exporter, struct versions *versions, uint64_t first, uint64_t last,
-                                uint32_t bytes_max);
+                                uint32_t bytes_max, export_encode encode);
 /* Likewise for versions_facts, as of what is applied now. A thread calls `each`. */
 struct export_job *export_start_facts(struct exporter **exporter, struct versions *versions, export_fact each);
+/* Where the next run can begin while this one is being encoded; store_fd rings then. 0: nowhere yet. */
+uint64_t export_next(const struct export_job *job);
 /* Borrowed from the job. NULL until it is done; store_fd rings then. */
 struct export_run *export_result(struct export_job *job);
 /* Does not wait for the thread. NULL is fine, for the next two as well. */

@@ -12,6 +12,7 @@ struct export_job {
 
 __typeof__(export_start) __wrap_export_start;
 __typeof__(export_start_facts) __wrap_export_start_facts;
+__typeof__(export_next) __wrap_export_next;
 __typeof__(export_result) __wrap_export_result;
 __typeof__(export_release) __wrap_export_release;
 
@@ -29,7 +30,7 @@ static struct export_job *job_create(const struct versions *versions)
 }
 
 struct export_job *__wrap_export_start(struct exporter **exporter, struct versions *versions, uint64_t first,
-                                       uint64_t last, uint32_t bytes_max)
+                                       uint64_t last, uint32_t bytes_max, export_encode encode)
 {
     (void)exporter;
     struct export_job *job = job_create(versions);
@@ -49,6 +50,8 @@ struct export_job *__wrap_export_start(struct exporter **exporter, struct versio
         run->next += status == SLUICE_OK;
     }
     run->stuck = status != SLUICE_OK;
+    if (encode != NULL)
+        encode(run);
     return job;
 }
 
@@ -59,6 +62,11 @@ struct export_job *__wrap_export_start_facts(struct exporter **exporter, struct 
     if (job != NULL && versions_facts(versions, each, &job->run.facts) != SLUICE_OK)
         sim_fail("the replicated state cannot be read");
     return job;
+}
+
+uint64_t __wrap_export_next(const struct export_job *job)
+{
+    return job->run.stuck ? 0 : job->run.next;
 }
 
 struct export_run *__wrap_export_result(struct export_job *job)

@@ -27,7 +27,8 @@ def test_a_corrupt_value_costs_only_itself(tmp_path, size):
 
         with Site() as imaged:
             for site, *command in (source, "backup"), (source, "backup", "--verify"), (imaged, "restore"):
-                assert "lacks 1 value that no replica could read" in site.cli(*command, tmp_path / "image", status=1).stderr
+                said = site.cli(*command, tmp_path / "image", status=1).stderr
+                assert said.count(named if size == 5000 else 'a version of "farm/k"') == 1 and "no replica could read" not in said, said
             assert [imaged.ask("GET", f"objects/farm/k?at={at}").body for at in times[::2]] == [b"first", b"third"]
             imaged.cli("get", "farm/k", "--version", 2, "-o", tmp_path / "lost", status=FAILURE)
         mirror.add()

@@ -1,13 +1,15 @@
 """A bad backup leaves the store as it was, and an interrupted restore can be repeated."""
 
+import gzip
 import json
+import os
 import random
 import subprocess
 
 import pytest
 from image_kit import back_up, contents, files_of, fill, stream_of
 from mirror_sites import Site
-from sluice_cli import FAILURE, start_cli
+from sluice_cli import AS_COPY, FAILURE, start_cli
 from waiting import wait_for
 
 
@@ -58,6 +60,27 @@ def test_bad_files_are_refused_before_the_store_changes(chain, tmp_path):
         target.put("mine", b"1")
         assert "nothing was restored" in target.cli("restore", folder, status=FAILURE).stderr
         assert list(contents(target)) == ["mine"]
+
+
+def test_standard_input_can_be_verified(chain):
+    with Site() as site:
+        site.put("gate", b"open")
+        for stream in stream_of(chain[0]), site.cli("backup", AS_COPY, "-", text=False).stdout:
+            assert site.cli("backup", "--verify", "-", input=stream).stdout == "standard input: sound\n"
+            for bad in flipped(stream, len(stream) - 5), stream[:-5]:
+                assert "standard input is corrupt" in site.cli("backup", "--verify", "-", input=bad, status=1).stderr
+
+
+def test_manifests_stand_for_their_backups_and_other_files_are_named_as_such(chain, tmp_path):
+    folder, expected, _ = chain
+    (tmp_path / "packed").write_bytes(gzip.compress(files_of(folder)[0].read_bytes()))
+    os.mkfifo(tmp_path / "pipe")
+    with Site() as target:
+        assert "is not a Sluice backup" in target.cli("restore", tmp_path / "packed", status=1).stderr
+        assert "is a pipe" in target.cli("restore", tmp_path / "pipe", status=1).stderr
+        assert target.cli("backup", "--verify", *folder.glob("*.json")).stdout.count("sound") == 3
+        target.cli("restore", *folder.iterdir())
+        assert contents(target) == expected
 
 
 def test_a_broken_stream_leaves_a_closed_store_that_says_so_and_can_be_restored(chain):
