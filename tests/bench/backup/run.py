@@ -22,6 +22,8 @@ from typing import Any, NamedTuple
 
 addsitedir(str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 
+from bundle_kit import folder as bundle
+from bundle_kit import lambda_files, wheel
 from cpu_time import cpu_seconds
 from harness import BUILD, Busy, Empty
 from lambda_upload import install_lambda, lambda_status
@@ -117,7 +119,7 @@ def p99_of_puts(store: Store, folder: pathlib.Path, seconds: float, during_backu
 
 def show(name: str, cost: Cost, baseline: Cost, more: str = "") -> None:
     print(f"  {name:12} {cost.seconds:6.2f} s, {cost.seconds / baseline.seconds:5.1f} times the copy; "
-          f"processor {cost.cpu_seconds:6.2f} s; memory +{cost.peak_mib:4.0f} MiB{more}", flush=True)
+          f"processor {cost.cpu_seconds:6.2f} s; memory +{cost.peak_mib:4.0f} MiB; load {os.getloadavg()[0]:.1f}{more}", flush=True)
 
 
 @contextlib.contextmanager
@@ -138,13 +140,27 @@ def measure(source: Store, kind: str, count: int, sync_ms: int, options: argpars
         restored = command(target, "restore", folder / "chain")
         assert restored.output.split()[0].decode() == json.loads(full.output)["versions"], restored.output
         show("restore", restored, baseline)
-        write(source, kind, max(count // 100, 1))
-        later = command(source, "backup", "--json", "--since", folder / "chain", folder / "chain")
-        show("1% more", later, baseline, f"; {int(json.loads(later.output)['bytes']) / int(json.loads(full.output)['bytes']):.1%} of the full backup's size")
-        quiet, busy = (p99_of_puts(source, folder / "more", options.seconds, during) for during in (False, True))
-        print(f"  p99 of puts  {quiet:.1f} ms, and {busy:.1f} ms during backups: {busy / quiet:.1f} times", flush=True)
+        if count == vars(options)[kind]:
+            write(source, kind, max(count // 100, 1))
+            later = command(source, "backup", "--json", "--since", folder / "chain", folder / "chain")
+            show("1% more", later, baseline, f"; {int(json.loads(later.output)['bytes']) / int(json.loads(full.output)['bytes']):.1%} of the full backup's size")
+            quiet, busy = (p99_of_puts(source, folder / "more", options.seconds, during) for during in (False, True))
+            print(f"  p99 of puts  {quiet:.1f} ms, and {busy:.1f} ms during backups: {busy / quiet:.1f} times; load {os.getloadavg()[0]:.1f}", flush=True)
         for store in source, target:
             store.disk.set(0)
+
+
+def measure_files(mib: int, disk: str | None) -> None:
+    with scratch(disk) as folder, Store(folder / "source") as source:
+        (folder / "model").write_bytes(os.urandom(mib * MIB))
+        source.cli("put", "models/large", folder / "model")
+        source.cli("lambda", "put", bundle(folder / "app", lambda_files("app") | wheel("large", "1", {"large/weights": os.urandom(mib * MIB)})))
+        full = command(source, "backup", "--json", "--keep", 1, folder / "chain")
+        write(source, "readings", 100)
+        later = command(source, "backup", "--json", "--keep", 1, folder / "chain")
+        sizes = [int(json.loads(each.output)["bytes"]) for each in (full, later)]
+        print(f"a model and a wheel of {mib} MiB each: the full backup has {sizes[0] / MIB:.0f} MiB; after 100 readings, "
+              f"an incremental one has {sizes[1] / 1024:.0f} KiB and takes {later.seconds:.2f} s", flush=True)
 
 
 def main() -> None:
@@ -152,17 +168,22 @@ def main() -> None:
     parser.add_argument("--readings", type=int, default=1_000_000, help="small versions of one key; 0 leaves a row out")
     parser.add_argument("--state", type=int, default=100_000, help="keys for each of which a lambda keeps state")
     parser.add_argument("--frames", type=int, default=2000, help="values of 1 MiB")
+    parser.add_argument("--files", type=int, default=32, help="MiB of a model, and of a wheel")
     parser.add_argument("--seconds", type=float, default=5, help="of puts")
     parser.add_argument("--disk", help="folder for the nodes and the backups")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     for kind in filter(vars(options).get, ("readings", "state", "frames")):
-        with scratch(options.disk) as folder, Store(folder / "source") as source:
-            if kind == "state":
-                install_lambda(source, "count", COUNTER)
-            write(source, kind, vars(options)[kind])
-            for sync_ms in 0, 20:
-                measure(source, kind, vars(options)[kind], sync_ms, options)
+        whole = vars(options)[kind]
+        for count, delays in (whole // 4, [0]), (whole, [0, 20]):  # a quarter shows whether memory grows with the store
+            with scratch(options.disk) as folder, Store(folder / "source") as source:
+                if kind == "state":
+                    install_lambda(source, "count", COUNTER)
+                write(source, kind, count)
+                for sync_ms in delays:
+                    measure(source, kind, count, sync_ms, options)
+    if options.files:
+        measure_files(options.files, options.disk)
 
 
 if __name__ == "__main__":
