@@ -363,6 +363,9 @@ static uint64_t time_of_memory(const struct replica *self)
     if (!self->memory_only || held < most / 2)
         return 0;
     uint64_t history = history_bytes(self), excess = held - most / 2;
+    /* A snapshot or an image brings history that the samples have not counted. */
+    if (history == 0 && self->retain->inherited != 0)
+        return self->retain->inherited;
     /* What went is given back a while later: so never all at once. */
     uint64_t left = history > excess ? history - excess : 0;
     return time_of_bytes(self, left > history / 4 ? left : history / 4);

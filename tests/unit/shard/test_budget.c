@@ -127,6 +127,27 @@ Test(budget, history_of_all_shards_gives_way_to_new_versions)
     }
 }
 
+static bool node_1_leads(void)
+{
+    return small_leader() == 1;
+}
+
+Test(budget, history_that_came_with_a_snapshot_gives_way_too)
+{
+    small.options.behind_max = 8;
+    start_shards(1);
+    for (unsigned i = 0; i < 35; i++)
+        cr_assert_eq(write_key(1, 9999, WIRE_PUT), SLUICE_OK);
+    small_stop(1);
+    small_start(1);
+    small_run(2000 * SMALL_MS);
+    cr_assert_gt(small.nodes[1].installed, 0);
+    cr_assert_gt(versions_hot_bytes(small_replica(1)->versions), 35 * sizeof(value));
+    host_group_transfer(small.nodes[small_wait_leader()].host, 1, 1);
+    cr_assert(small_until(node_1_leads, 5000 * SMALL_MS));
+    cr_assert_gt(fill(1) * sizeof(value), BUDGET / 10 * 8);
+}
+
 Test(budget, writes_that_fail_their_condition_do_not_use_it_up)
 {
     start_shards(1);
