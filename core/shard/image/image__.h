@@ -35,8 +35,9 @@ enum sluice_status image__source_next(struct image__source *self, struct image__
 /* --- lost.c: the values that no replica can read --- */
 
 struct export_run;
-/* Counts those of the run in the message's response, and names them in its notes. */
-void image__note_lost(struct versions *versions, const struct export_run *run, struct image__message *message);
+/* Counts those of the run in the message's response, and names them in its notes. True: the run has a placeholder, even
+ * if only of expired values. */
+bool image__note_lost(struct versions *versions, const struct export_run *run, struct image__message *message);
 
 /* --- load.c: the requests of a restore --- */
 

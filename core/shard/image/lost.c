@@ -46,24 +46,49 @@ static void add_note(struct bytes *notes, struct versions *versions, struct slic
     free(text);
 }
 
-void image__note_lost(struct versions *versions, const struct export_run *run, struct image__message *message)
+/* The other replicas may have deleted an expired version that this one still has. Only a patch could need it. */
+static bool has_expired(struct versions *versions, struct slice key, uint64_t number)
+{
+    struct version found;
+    enum sluice_status status = versions_by_version(versions, key, number, false, &found);
+    if (status == SLUICE_OK)
+        version_release(&found);
+    if (status != SLUICE_GONE)
+        return false;
+    status = versions_here(versions, key, number + 1, 0, &found);
+    if (status != SLUICE_OK)
+        return status == SLUICE_GONE || status == SLUICE_NOT_FOUND;
+    const bool is_patch = (found.flags & VERSION_DELTA) != 0;
+    version_release(&found);
+    return !is_patch;
+}
+
+bool image__note_lost(struct versions *versions, const struct export_run *run, struct image__message *message)
 {
     const struct export_entry *items = (const void *)run->entries.data;
     const struct export_made *made = (const void *)run->made.data;
+    bool any = false;
     for (size_t i = 0; i < run->count; made += items[i++].made_count) {
         struct wire_operation_view view;
         size_t offset = 0;
         uint32_t values = 0;
+        bool is_retained = false;
         if (!items[i].entry.lost)
             continue;
+        any = true;
         for (uint32_t k = 0;
              k < items[i].made_count && wire_operation_next((const void *)items[i].entry.body->data, &offset, &view);
              k++) {
-            if (made[k].version == 0 || (made[k].flags & VERSION_TOMBSTONE) != 0)
+            const struct slice key = {view.key, view.operation->key_size};
+            if (made[k].version == 0 || has_expired(versions, key, made[k].version))
                 continue;
-            add_note(&message->notes, versions, (struct slice){view.key, view.operation->key_size}, made[k].version);
+            is_retained = true;
+            if ((made[k].flags & VERSION_TOMBSTONE) != 0)
+                continue;
+            add_note(&message->notes, versions, key, made[k].version);
             values++;
         }
-        message->response.lost_entries += MAX(values, 1);
+        message->response.lost_entries += is_retained ? MAX(values, 1) : 0;
     }
+    return any;
 }

@@ -204,9 +204,9 @@ static struct buf *take_message(const struct image__source *self, struct export_
 static enum sluice_status give_run(struct image__source *self, struct export_run *run, struct image__message *out)
 {
     count_run(run, &out->response);
-    image__note_lost(self->replica->versions, run, out);
-    if (self->request.stage == IMAGE_TAIL && (run->count != run->next - run->first || out->response.lost_entries > 0 ||
-                                              run->first <= versions_gaps(self->replica->versions)))
+    const bool has_lost = image__note_lost(self->replica->versions, run, out);
+    if (self->request.stage == IMAGE_TAIL &&
+        (run->count != run->next - run->first || has_lost || run->first <= versions_gaps(self->replica->versions)))
         return SLUICE_GONE;
     self->revision = run->next;
     out->part.compressed = run->message != NULL && run->compressed;

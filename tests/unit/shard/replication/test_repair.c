@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "core/shard/common/common__.h"
+#include "core/shard/image/image__.h"
 #include "core/shard/replication/repair.h"
 #include "core/shard/replication/replication__.h"
 #include "core/versions/cold/store__.h"
@@ -190,6 +191,37 @@ Test(repair, it_is_reported_as_stalled_until_a_peer_returns)
     small_run(2000 * SMALL_MS);
     cr_assert_not(small_stalls(2, ACTIVITY_REPAIR, ""));
     cr_assert_eq(repairs(), 1);
+}
+
+static bool node_2_leads(void)
+{
+    return small_leader() == 2;
+}
+
+Test(repair, an_image_does_not_count_an_expired_value_as_lost)
+{
+    small_replica(2)->image_holds++; /* it deletes nothing, as during a seal */
+    for (uint16_t id = 1; id <= 3; id++) {
+        small.nodes[id].host->options.retain_kept_ns = 100 * SMALL_MS;
+        small.nodes[id].host->options.retain_tail_bytes = 1;
+        host_group_retain(small.nodes[id].host, 1, &(struct host_retention){.count = 1, .map_epoch = 2});
+    }
+    small_put("key7", "new", 3);
+    small_run(2000 * SMALL_MS);
+    host_group_transfer(small.nodes[small_wait_leader()].host, 1, 2);
+    cr_assert(small_until(node_2_leads, 5000 * SMALL_MS));
+
+    const struct image_request request = {.stage = IMAGE_SEAL, .epoch = 1};
+    struct image__source *source = image__source_create(small_replica(2), &request, 1);
+    for (struct image__message message = {0}; !message.response.done; small_run(SMALL_MS)) {
+        const enum sluice_status status = image__source_next(source, &message);
+        cr_assert(status == SLUICE_OK || status == SLUICE_AGAIN, "%s", sluice_status_text(status));
+        cr_assert_eq(message.response.lost_entries, 0);
+        buf_unref(message.bytes);
+        bytes_free(&message.notes);
+    }
+    image__source_destroy(source);
+    cr_assert(small.nodes[2].host->figures.repairs_failed > 0 && repairs() == 0, "no other replica had the entry");
 }
 
 static bool without_repairs_from_node_1(struct small_frame *frame)
