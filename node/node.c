@@ -254,7 +254,7 @@ static uint64_t env_monotonic(void *arg)
 static uint64_t env_realtime(void *arg)
 {
     const struct node *self = arg;
-    return clock_realtime_ns() + self->options.clock_lead_ns;
+    return clock_realtime_ns() + (uint64_t)self->options.clock_lead_ns;
 }
 
 static enum sluice_status env_persist(void *arg, const struct wal_record *record)

@@ -70,7 +70,7 @@ struct node_options {
     const char *lambda_scratch_path;
     const char *python_environments;
     uint64_t wheel_keep_ms;
-    uint64_t clock_lead_ns;     /* over the machine's clock; only for the temporary store of a restore */
+    int64_t clock_lead_ns;      /* over the machine's clock; only for the temporary store of a restore */
     bool compute;               /* it joins as a node that holds no replica */
     char labels[LABELS_BYTES];  /* as labels_add makes them */
     uint64_t stall_ms;          /* without progress, until background work counts as stalled; 0: 30 s */

@@ -157,7 +157,7 @@ static void set_defaults(struct up *self)
     self->node.options.python_environments = getenv("SLUICE_PYTHON_ENVIRONMENTS");
     self->node.options.lambda_environment = getenv("SLUICE_LAMBDA_ENV");
     const char *lead = getenv("SLUICE_TEMPORARY_STORE_LEAD_NS"); /* see scratch_start_store */
-    self->node.options.clock_lead_ns = lead != NULL ? strtoull(lead, NULL, 10) : 0;
+    self->node.options.clock_lead_ns = lead != NULL ? strtoll(lead, NULL, 10) : 0;
     bool good = set_node(self, "allow-inprocess", "yes", error) && set_node(self, "allow-compiler", "yes", error) &&
                 set_node(self, "lambda-caps", LAMBDA_CAPS_TRUSTED, error) &&
                 set_gateway(self, "drain-timeout", "5s", error);

@@ -2,14 +2,19 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cli/backup/image/load.h"
 #include "cli/common/http.h"
 
-int earlier_run_is_possible(const struct cli_common *store, bool *out)
+int earlier_run_is_possible(const struct cli_common *store, bool *out, uint64_t *now_ns)
 {
     json_auto_t *cluster = NULL, *page = NULL;
     int code = http_get_json(store, "/v1/cluster", NULL, &cluster);
+    const json_t *nodes = json_object_get(cluster, "nodes");
+    *now_ns = 0;
+    for (size_t i = 0; i < json_array_size(nodes); i++)
+        *now_ns = MAX(*now_ns, backup_time(json_object_get(json_array_get(nodes, i), "clock"), "time_ns"));
     *out = json_object_get(cluster, "restore") != NULL;
     if (code == CLI_OK && !*out)
         code = http_get_json(store, "/v1/objects?limit=1&deleted=true", NULL, &page);

@@ -5,8 +5,8 @@
 
 #include "cli/common/cli.h"
 
-/* Sets `out` if the store has objects, or an unfinished restore. */
-int earlier_run_is_possible(const struct cli_common *store, bool *out);
+/* Sets `out` if the store has objects, or an unfinished restore. `now_ns` gets the store's time. */
+int earlier_run_is_possible(const struct cli_common *store, bool *out, uint64_t *now_ns);
 /* Versions cannot be added to the shards of an image. So this replaces them with the image of an empty store, from the
  * file `empty`. It leaves a store alone that has anything but what the chain with the ID `first` has brought. */
 int earlier_run_discard(const struct cli_common *store, const char *first, const char *empty);

@@ -112,9 +112,8 @@ static bool write_token_file(struct scratch *self, const struct cli_common *comm
 [[noreturn]] static void run_store(const struct scratch *self, const char *http, const char *grpc, uint64_t at_ns)
 {
     const pid_t parent = getppid();
-    const uint64_t now = clock_realtime_ns();
     char lead[24];
-    (void)snprintf(lead, sizeof(lead), "%llu", (unsigned long long)(at_ns > now ? at_ns - now : 0));
+    (void)snprintf(lead, sizeof(lead), "%lld", (long long)(at_ns - clock_realtime_ns()));
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent && fcntl(self->in_use, F_SETFD, 0) == 0 &&
         chdir(self->folder) == 0 && setenv("SLUICE_TEMPORARY_STORE_LEAD_NS", lead, 1) == 0)
         (void)execl("/proc/self/exe", "sluice", "up", "--data=store", "--tokens=tokens.json", "--http", http, "--grpc",

@@ -21,7 +21,7 @@ struct scratch {
 
 /* The path of a new file in the folder, which the first call creates: heap. NULL after a complaint. */
 char *scratch_path(struct scratch *self, const struct cli_common *common, const char *name);
-/* Starts an empty store, which `store` then addresses. Its clock is past `at_ns`, even if this machine's is behind.
+/* Starts an empty store, which `store` then addresses. Its clock starts at `at_ns`, whatever this machine's says.
  * False after a complaint. */
 bool scratch_start_store(struct scratch *self, const struct cli_common *common, uint64_t at_ns);
 /* Also deletes its data. */

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cli/backup/backup_chain.h"
 #include "cli/backup/backup_lambdas.h"
@@ -11,6 +12,7 @@
 #include "cli/backup/image/load.h"
 #include "cli/common/http.h"
 #include "cli/common/temporary.h"
+#include "core/base/clock.h"
 #include "protocol/map/takeover.h"
 
 #define SILENCE_SECONDS 600
@@ -149,10 +151,11 @@ static int fill_store(const struct cli_common *store, const struct image_chain *
     return code;
 }
 
-/* Makes a copy as of the chain's first `length` images, and leaves the store running. `empty`, unless NULL, gets the
- * image of the store before that. `uploaded_ns` gets the time of the newest lambda. */
+/* Makes a copy as of the chain's first `length` images, and leaves the store running. Its clock starts at `now_ns`, or
+ * at the images' time if that is later. `empty`, unless NULL, gets the image of the store before the copy.
+ * `uploaded_ns` gets the time of the newest lambda. */
 static int copy_images(const struct image_versions *self, const struct image_chain *chain, size_t length,
-                       const char *empty, uint64_t *uploaded_ns)
+                       uint64_t now_ns, const char *empty, uint64_t *uploaded_ns)
 {
     const json_t *facts = chain->images[length - 1].facts;
     const bool is_last = length == chain->length;
@@ -166,7 +169,8 @@ static int copy_images(const struct image_versions *self, const struct image_cha
     cli_must_status(bytes_printf(&query, "/v1/backup?image=false&history=%s&lambdas=%s", history ? "true" : "false",
                                  self->lambdas ? "true" : "false"));
     cli_query(&query, "at", backup_text(facts, "at_ns"));
-    int code = scratch_start_store(self->scratch, self->common, backup_time(facts, "at_ns")) ? CLI_OK : CLI_ERROR;
+    const uint64_t start_ns = MAX(now_ns, backup_time(facts, "at_ns"));
+    int code = scratch_start_store(self->scratch, self->common, start_ns) ? CLI_OK : CLI_ERROR;
     if (code == CLI_OK && empty != NULL)
         code = download(&(struct download){.common = copy.common}, empty, "/v1/backup", on_image_data);
     if (code == CLI_OK)
@@ -191,10 +195,12 @@ static int copy_images(const struct image_versions *self, const struct image_cha
 static int copy_chain(const struct image_versions *self, const struct image_chain *chain, uint64_t *uploaded_ns)
 {
     bool continues = false;
-    int code = self->objects ? earlier_run_is_possible(self->common, &continues) : CLI_OK;
+    uint64_t target_ns = 0;
+    int code = self->objects ? earlier_run_is_possible(self->common, &continues, &target_ns) : CLI_OK;
     char *empty = continues ? scratch_path(self->scratch, self->common, "empty.sluice") : NULL;
+    /* The target refuses an image from its own future, and this machine's clock may be ahead. */
     if (code == CLI_OK)
-        code = copy_images(self, chain, chain->length, empty, uploaded_ns);
+        code = copy_images(self, chain, chain->length, continues ? target_ns : clock_realtime_ns(), empty, uploaded_ns);
     if (code == CLI_OK && continues)
         code = earlier_run_discard(self->common, backup_text(chain->images[0].facts, "id"), empty);
     if (code == CLI_OK && continues)
@@ -236,7 +242,7 @@ int image_versions_extract(struct image_versions *self, const struct image_chain
     if (!pools_differ(self, chain->images[chain->length - 2].facts, last) && uploaded_ns <= self->at)
         return CLI_OK;
     self->earlier = scratch_path(self->scratch, self->common, "earlier.sluice");
-    code = copy_images(self, chain, chain->length - 1, NULL, &uploaded_ns);
+    code = copy_images(self, chain, chain->length - 1, clock_realtime_ns(), NULL, &uploaded_ns);
     scratch_stop_store(self->scratch);
     return code;
 }

@@ -9,6 +9,7 @@ import urllib.request
 
 import procfs
 import pytest
+from fake_clock import YEAR, FakeClock
 from image_kit import TALLY, back_up, contents, fill, install_tally, stream_of, weigh
 from lambda_upload import install_lambda
 from mirror_sites import Site
@@ -72,6 +73,22 @@ def test_a_restore_continues_through_backups_and_the_times_between(tmp_path, pip
             said = target.cli("restore", "--at", at, "-" if piped else tmp_path, input=stream_of(tmp_path) if piped else None).stderr
             assert ("moves versions" in said) == between and contents(target) == contents(source, at)
         assert "reaches that time" in target.cli("restore", "--at", source.now(), tmp_path, status=1).stderr
+
+
+@pytest.mark.deep
+def test_a_restore_continues_from_a_machine_whose_clock_is_ahead(tmp_path):
+    folder = tmp_path / "backups"
+    folder.mkdir()
+    with Site() as source, Site() as target:
+        fill(source, 1, 10)
+        back_up(source, "--keep", 1, folder)
+        target.cli("restore", folder)
+        fill(source, 2, 10)
+        at = source.now()
+        fill(source, 3, 10)
+        back_up(source, "--keep", 1, folder)
+        target.cli("restore", "--at", at, folder, env=FakeClock(tmp_path / "clock", YEAR).env)
+        assert contents(target) == contents(source, at)
 
 
 @pytest.mark.deep
