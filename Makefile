@@ -167,6 +167,7 @@ $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=clock_monotonic_ns,--wrap=clock_real
 $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=versions_entry,--wrap=versions_read_as,--wrap=versions_latest,--wrap=versions_by_version,--wrap=versions_by_time,--wrap=versions_repair,--wrap=versions_compact
 $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=versions_deferred,--wrap=versions_await,--wrap=versions_awaited,--wrap=versions_fetch_done,--wrap=versions_fetch_release,--wrap=versions_load_key,--wrap=versions_next,--wrap=versions_revision_after
 $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=versions_destroy,--wrap=versions_erase,--wrap=store_erase,--wrap=store_erase_later,--wrap=store_erasing,--wrap=store_next_group,--wrap=store_flush
+$(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=store_restores,--wrap=store_set_restores
 $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=export_start,--wrap=export_start_facts,--wrap=export_next,--wrap=export_result,--wrap=export_release
 $(call unit,check): $(call objects,tests/unit/check) $(check_library)
 $(out)/tests/chaos/load: $(out)/tests/chaos/load.c.o $(out)/tests/chaos/http.c.o

@@ -76,7 +76,7 @@ static void omit_selectors(struct map *map)
 }
 
 /* `*out` stays NULL after a refusal. */
-static enum sluice_status read_map(struct edit *edit, uint32_t omitted, struct map **out)
+static enum sluice_status read_map(struct edit *edit, uint32_t omitted, bool discards, struct map **out)
 {
     char error[256] = "it is missing";
     json_t *document = json_object_get(edit->document, "map");
@@ -96,6 +96,9 @@ static enum sluice_status read_map(struct edit *edit, uint32_t omitted, struct m
         change__refuse(edit, SLUICE_CONFLICT, "the backup is of a newer release; upgrade all nodes first");
     else if ((*out)->level < MAP_IMAGE_LEVEL || (*out)->epoch > EPOCH_MAX || (*out)->next_shard > MAP_IMAGE_SHARD_MAX)
         change__refuse(edit, SLUICE_INVALID, "the backup's cluster map has a level, epoch or shard that no store has");
+    else if (discards && MAX(edit->next->image.restores, (*out)->image.restores) == MAP_IMAGE_RESTORES_MAX)
+        change__refuse(edit, SLUICE_CONFLICT, "this store or the backup's has reached the limit of %u restores",
+                       MAP_IMAGE_RESTORES_MAX);
     else if ((omitted & MAP_IMAGE_SELECTORS) != 0)
         omit_selectors(*out);
     if (edit->change->outcome != SLUICE_OK) {
@@ -181,7 +184,7 @@ static enum sluice_status close_store(struct edit *edit)
     struct map *map = NULL;
     char first[MAP_BACKUP_ID_BYTES];
     const enum sluice_status status =
-        read_id(edit, "first", first) ? read_map(edit, omitted_of(edit), &map) : SLUICE_OK;
+        read_id(edit, "first", first) ? read_map(edit, omitted_of(edit), true, &map) : SLUICE_OK;
     if (map != NULL && restore__has_nodes(edit, map) &&
         ((own->image.at_ns != 0 && strcmp(own->history.restore.first, first) == 0 && !has_live_mirror(own)) ||
          restore__drops_nothing(edit, map))) {
@@ -204,14 +207,17 @@ static enum sluice_status discard(struct edit *edit)
     struct map *map = NULL;
     struct map_restore restore = {0};
     const enum sluice_status status =
-        read_id(edit, "first", restore.first) ? read_map(edit, omitted_of(edit), &map) : SLUICE_OK;
+        read_id(edit, "first", restore.first) ? read_map(edit, omitted_of(edit), true, &map) : SLUICE_OK;
     if (map == NULL || !restore__has_nodes(edit, map)) {
         map_destroy(map);
         return status;
     }
     struct map *own = edit->next;
     own->epoch = MAX(own->epoch, map->epoch);
-    own->image = (struct map_image){.phase = MAP_IMAGE_LOADING, .omitted = omitted_of(edit), .since = own->epoch + 1};
+    own->image = (struct map_image){.phase = MAP_IMAGE_LOADING,
+                                    .omitted = omitted_of(edit),
+                                    .since = own->epoch + 1,
+                                    .restores = MAX(own->image.restores, map->image.restores) + 1};
     own->history.restore = restore;
     start_history(edit);
     return adopt(edit, map, false);
@@ -250,7 +256,7 @@ static enum sluice_status take_map(struct edit *edit)
         change__refuse(edit, SLUICE_INVALID, "the backup's timeline is not valid");
         return SLUICE_OK;
     }
-    const enum sluice_status status = read_map(edit, image->omitted, &map);
+    const enum sluice_status status = read_map(edit, image->omitted, false, &map);
     return map == NULL ? status : adopt(edit, map, before != 0);
 }
 

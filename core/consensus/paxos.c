@@ -143,7 +143,7 @@ enum sluice_status paxos_init(struct paxos *self, const struct paxos_options *op
         }
     self->compacted = recovered->compacted;
     self->promised = self->promised_durable = recovered->promised;
-    self->highest_seen = recovered->promised;
+    self->highest_seen = recovered->promised > recovered->ballot_floor ? recovered->promised : recovered->ballot_floor;
     self->heard_now_ns = now_ns;
     self->stable = recovered->stable;
     self->last = recovered->last;

@@ -255,6 +255,7 @@ struct paxos_options {
 
 /* What was on disk at start. */
 struct paxos_recovered {
+    uint64_t ballot_floor; /* it stands for election only under higher ballots */
     uint64_t promised;
     uint64_t stable;              /* known chosen (what the store has applied) */
     uint64_t last;                /* stable <= last; slots for (stable, last] are given to paxos_recover_slot */

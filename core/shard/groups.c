@@ -41,6 +41,7 @@ void group__recovered_clear(struct host__recovered *recovered)
     recovered->first = 0;
     recovered->promised = 0;
     recovered->stable = 0;
+    recovered->ignored = false;
 }
 
 /* Entries come in the order in which they were accepted: within a group indexes rise, and step back where a new leader
@@ -104,6 +105,11 @@ enum sluice_status host_recover(struct host *self, const struct wal_record *reco
     if (record->epoch > recovered->epoch || record->type == WAL_FORGET) {
         group__recovered_clear(recovered);
         recovered->epoch = record->epoch;
+    }
+    /* A restore has discarded it, and corruption may have taken the WAL_FORGET that says so. */
+    if (record->type == WAL_ENTRY && record->ballot < image__ballot_floor(self, record->group)) {
+        recovered->ignored = true;
+        return SLUICE_OK;
     }
     switch (record->type) {
     case WAL_PROMISE:
@@ -255,8 +261,10 @@ static enum sluice_status open_consensus(struct replica *self, const struct host
     };
     memcpy(options.replicas, group->replicas, sizeof(options.replicas));
     host->opened++;
-    struct paxos_recovered state = {
-        .promised = recovered == NULL ? 0 : recovered->promised, .stable_opened = opened, .members = self->members};
+    struct paxos_recovered state = {.promised = recovered == NULL ? 0 : recovered->promised,
+                                    .ballot_floor = image__ballot_floor(host, self->group),
+                                    .stable_opened = opened,
+                                    .members = self->members};
     self->compacted = state.compacted = versions_gaps(self->versions);
     state.stable = versions_applied(self->versions, &state.stable_time);
     state.last = state.stable;
@@ -593,7 +601,7 @@ uint64_t group__latest_epoch(struct host *self, uint32_t group)
 }
 
 enum sluice_status group__note_founded(struct host *self, const struct host_group *group, uint64_t instance,
-                                       uint64_t ballot, uint64_t step, bool early)
+                                       uint64_t ballot, bool early)
 {
     const struct host__recovered *recovered = recovered_of(self, group->group, false);
     if (recovered != NULL && recovered->promised > ballot)
@@ -602,7 +610,7 @@ enum sluice_status group__note_founded(struct host *self, const struct host_grou
                                           .memory_only = group->memory_only,
                                           .epoch = group->epoch,
                                           .early = early,
-                                          .promised = ballot + step,
+                                          .promised = ballot,
                                           .since = group->since,
                                           .instance = instance});
 }
@@ -696,6 +704,15 @@ static enum sluice_status note_erasure(struct host *self, uint32_t group, bool l
         left.since = recovered->lost_since;
     }
     return note_left(self, &left);
+}
+
+enum sluice_status group__forget_ignored(struct host *self)
+{
+    enum sluice_status status = SLUICE_OK;
+    for (const struct host__recovered *item = self->recovered; item != NULL && status == SLUICE_OK; item = item->next)
+        if (item->ignored && item->count == 0)
+            status = note_erasure(self, item->group, false);
+    return status;
 }
 
 enum sluice_status host_erase_left(struct host *self, uint32_t group)

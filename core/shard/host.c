@@ -94,6 +94,7 @@ enum sluice_status host_create(const struct host_options *options, const struct 
     if (self->options.retain_tail_bytes == 0)
         self->options.retain_tail_bytes = 16u << 20;
     random_seed(&self->random, options->seed);
+    self->restores = self->options.store != NULL ? store_restores(self->options.store) : 0;
     const enum sluice_status status = group__list_stored(self);
     if (status != SLUICE_OK) {
         host_destroy(self);

@@ -166,6 +166,7 @@ struct host__recovered {
     uint64_t lost;         /* replicas before this instance have no vote */
     uint64_t lost_since;   /* of which placement on this node that one was */
     bool left;             /* a replica of it was closed here, and is to be erased */
+    bool ignored;          /* the WAL still has entries of a shard that a restore has discarded */
     struct entry *entries; /* by index - first; index 0: a hole */
     uint64_t first;
     size_t count, capacity;
@@ -281,6 +282,7 @@ struct host {
     struct paxos_pace pace;       /* of what replicas are sent that lag, all groups together */
     struct refill__host refill;
     struct image__host image;
+    uint64_t restores; /* the count of restores that the shards belong to; see image/discard.c */
     bool peer_added[PAIRS_NODES_MAX];
     uint8_t peer_version[PAIRS_NODES_MAX]; /* agreed with it; 0: nothing heard yet; PEER_SPEECHLESS: none */
     struct bytes relay_own; /* a large ACCEPT but for its value: it goes with the one that its receiver passes on */
@@ -381,11 +383,13 @@ enum sluice_status group__create_versions(struct host *self, const struct host_g
 uint64_t group__next_instance(const struct host *self);
 /* The latest epoch that the WAL has of a group that is not open; 0: none. */
 uint64_t group__latest_epoch(struct host *self, uint32_t group);
-/* Durably: the store has a group that is not open yet, and in which the replica `instance` votes. It has promised a
- * ballot that is `step` above `ballot`, and above all of this node's earlier promises. With `early`, only the next call
- * without it makes that durable. */
+/* Durably: the store has a group that is not open yet, and in which the replica `instance` votes. It has promised
+ * `ballot`, or a higher one that this node had promised. With `early`, only the next call without it makes that
+ * durable. */
 enum sluice_status group__note_founded(struct host *self, const struct host_group *group, uint64_t instance,
-                                       uint64_t ballot, uint64_t step, bool early) SLUICE_MUST_CHECK;
+                                       uint64_t ballot, bool early) SLUICE_MUST_CHECK;
+/* Lets the WAL recycle the entries that host_recover has ignored. Before any shard is opened. */
+enum sluice_status group__forget_ignored(struct host *self) SLUICE_MUST_CHECK;
 void group__tick_all(struct host *self);
 
 /* replica.c: `node` leads the group now; 0: nobody is known to. */

@@ -413,6 +413,10 @@ enum sluice_status store_pardon(const char *path) SLUICE_MUST_CHECK;
 bool store_has_room_aside(const char *path, char *why, size_t why_size);
 /* From now on what is written may be of this format: a release that does not read it refuses the store. Reactor. */
 enum sluice_status store_use_format(struct store *self, uint32_t format) SLUICE_MUST_CHECK;
+/* The cluster map's count of restores that the shards in this store belong to; 0 in a new store. */
+uint64_t store_restores(const struct store *self);
+/* Durable on return, like all erasures before it. */
+enum sluice_status store_set_restores(struct store *self, uint64_t restores) SLUICE_MUST_CHECK;
 /* Does it hold nothing of any group? */
 bool store_empty(const struct store *self);
 /* The first group from `from` on that it holds anything of; false: none. */

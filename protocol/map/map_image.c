@@ -19,10 +19,11 @@ bool map__write_image(const struct map *self, json_t *document)
     for (uint32_t i = 0; good && i < image->span_count; i++)
         good = json_array_append_new(
                    spans, json_pack("[o, o]", decimal(image->spans[i].from), decimal(image->spans[i].to))) == 0;
-    json_t *item = json_pack("{s:i, s:i, s:b, s:o, s:o, s:o, s:o, s:o, s:o}", "phase", (int)image->phase, "omitted",
-                             (int)image->omitted, "interrupted", image->interrupted, "since", decimal(image->since),
-                             "at_ns", decimal(image->at_ns), "resumed_ns", decimal(image->resumed_ns), "recoveries",
-                             decimal(image->recoveries), "copied_ns", decimal(image->copied_ns), "spans", spans);
+    json_t *item =
+        json_pack("{s:i, s:i, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "phase", (int)image->phase, "omitted",
+                  (int)image->omitted, "interrupted", image->interrupted, "since", decimal(image->since), "restores",
+                  decimal(image->restores), "at_ns", decimal(image->at_ns), "resumed_ns", decimal(image->resumed_ns),
+                  "recoveries", decimal(image->recoveries), "copied_ns", decimal(image->copied_ns), "spans", spans);
     return json_object_set_new(document, "image", item) == 0 && good;
 }
 
@@ -57,7 +58,7 @@ enum sluice_status map__read_image(const struct map__reading *reading, const jso
         {"phase", MAP_IMAGE_PAUSED, &phase},           {"omitted", UINT32_MAX, &omitted},
         {"since", UINT64_MAX, &image->since},          {"at_ns", INT64_MAX, &image->at_ns},
         {"resumed_ns", INT64_MAX, &image->resumed_ns}, {"recoveries", GENERATION_MAX, &image->recoveries},
-        {"copied_ns", UINT64_MAX, &image->copied_ns},
+        {"copied_ns", UINT64_MAX, &image->copied_ns},  {"restores", MAP_IMAGE_RESTORES_MAX, &image->restores},
     };
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         const enum sluice_status status =

@@ -7,9 +7,10 @@
 struct json_t;
 struct map;
 
-#define MAP_IMAGE_LEVEL     8U
-#define MAP_IMAGE_SPANS_MAX 128U
-#define MAP_IMAGE_SHARD_MAX (1U << 24) /* the highest number of a shard that a restore takes */
+#define MAP_IMAGE_LEVEL        8U
+#define MAP_IMAGE_SPANS_MAX    128U
+#define MAP_IMAGE_SHARD_MAX    (1U << 24) /* the highest number of a shard that a restore takes */
+#define MAP_IMAGE_RESTORES_MAX 250000U
 
 enum map_image_phase {
     MAP_IMAGE_NONE,    /* no restore is running */
@@ -33,6 +34,7 @@ struct map_image {
     uint32_t omitted;    /* enum map_image_part */
     bool interrupted;    /* a node has restarted, so the restore must begin again */
     uint64_t since;      /* the epoch of the map that closed the store, and then of the one that discarded its shards */
+    uint64_t restores;   /* rises when a restore discards the shards, to above the image's own count too */
     uint64_t at_ns;      /* the image's time */
     uint64_t resumed_ns; /* when the restored store began to run; the time in between is downtime. 0: not yet */
     uint64_t recoveries; /* by how much the original's generation was ahead of this cluster's */

@@ -78,9 +78,23 @@ struct replica *sim_replica(const struct sim_node *node, uint32_t group)
     return is_discarded ? NULL : host__replica(node->host, group);
 }
 
+/* A node that has kept its promises never leads twice under one ballot. */
+static void check_kept_apart(const struct sim_node *node, const struct replica *replica)
+{
+    const struct sim_node *other = &sim.nodes[replica->paxos.leader];
+    if (!other->up || other->restores <= node->restores || other->life != 0 || replica->group == MAP_GROUP)
+        return;
+    const struct replica *leader = host__replica(other->host, replica->group);
+    if (leader != NULL && leader->paxos.role == PAXOS_LEADER && leader->paxos.ballot == replica->paxos.ballot)
+        sim_fail("restore: node %u has the discarded group %u, and follows the leader of the restored one", node->id,
+                 replica->group);
+}
+
 void sim_check_node(struct sim_node *node)
 {
     sim_delivered_look(node, false);
+    for (const struct replica *each = node->host->replicas; sim.discarded != 0 && each != NULL; each = each->next)
+        check_kept_apart(node, each);
     sim.looking = true;
     for (uint32_t group = 0; group <= sim.group_count; group++) {
         struct replica *replica = sim_replica(node, group);

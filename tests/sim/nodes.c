@@ -127,8 +127,7 @@ static enum sluice_status env_versions(void *arg, const struct host_group *group
 {
     struct sim_node *node = arg;
     *out = sim_store_open(node, group->group, group->epoch);
-    if (group->group != MAP_GROUP && !sim.restoring && participant_map(node->participant)->epoch < sim.discarded &&
-        !node->disk.lied) /* else its log may have lost the mark of the restore */
+    if (group->group != MAP_GROUP && participant_map(node->participant)->image.restores < node->restores)
         sim_fail("node %u opens the restored group %u under a map from before the restore", node->id, group->group);
     sim_say("node %u opens group %u at revision %llu%s", node->id, group->group,
             (unsigned long long)versions_applied(*out, NULL), group->amnesiac ? ", without a vote" : "");

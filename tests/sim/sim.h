@@ -114,7 +114,7 @@ struct sim_copy {
     struct sim_disk disk;
     struct versions *store[SIM_GROUPS_MAX + 1];
     struct host_mark marks[SIM_NODES_MAX + 1];
-    uint64_t life, joined, founders;
+    uint64_t life, joined, founders, restores;
     bool empty;
 };
 
@@ -132,6 +132,7 @@ struct sim_node {
     struct participant *participant;
     struct sim_lambda *lambda;
     struct sim_kept store[SIM_GROUPS_MAX + 1];
+    uint64_t restores;                 /* see store_restores */
     bool voteless[SIM_GROUPS_MAX + 1]; /* of a volatile group, in the round before */
     bool unsound[SIM_GROUPS_MAX + 1];  /* as it ended, it had forgotten something, or members were changing */
     bool compute;                      /* the role and labels of its next process; see labels.c */

@@ -3,7 +3,7 @@
 
 void peers__seal(struct host *self, uint16_t node, struct peer_header *header, struct slice *parts)
 {
-    header->magic = PEER_MAGIC;
+    header->magic = peer_magic(header->group, self->restores);
     header->version = self->peer_version[node] == 0 ? PEER_VERSION_MIN : self->peer_version[node];
     header->time = self->clock.last;
     peer_header_seal(header, parts[1].data, parts[1].size);

@@ -6,7 +6,8 @@
 #include "core/shard/host.h"
 
 /* Called with each map, before the groups follow it. True: the node must hold no shard under this map, because an image
- * is being loaded or has replaced the shards that the map describes. */
+ * is being loaded or has replaced the shards that the map describes. Erases the shards from before the map's restore.
+ */
 bool image_follow(struct host *self, const struct map *map);
 /* Hands over the versions of a shard that this process has loaded and founded; NULL: there are none. */
 struct versions *image_take_founded(struct host *self, uint32_t group, uint64_t epoch);

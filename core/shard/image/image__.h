@@ -5,6 +5,8 @@
 #include "core/shard/host__.h"
 #include "protocol/backup/image.h"
 
+constexpr uint64_t IMAGE_BALLOT_MAX = UINT64_C(1) << 62; /* leaves room for a restored shard's own elections */
+
 /* --- serve.c: the requests of a backup --- */
 
 void image__serve(struct replica *replica, void *link, const struct wire_header *header, const uint8_t *body);
@@ -38,6 +40,13 @@ struct export_run;
 /* Counts those of the run in the message's response, and names them in its notes. True: the run has a placeholder, even
  * if only of expired values. */
 bool image__note_lost(struct versions *versions, const struct export_run *run, struct image__message *message);
+
+/* --- discard.c: the shards from before a restore --- */
+
+/* The group's ballots are above this, and those of a discarded shard with its number are below. */
+uint64_t image__ballot_floor(const struct host *host, uint32_t group);
+/* Erases all shards, and takes the map's count of restores. AGAIN: the time is up; call it again. */
+enum sluice_status image__discard(struct host *host, uint64_t until_ns) SLUICE_MUST_CHECK;
 
 /* --- load.c: the requests of a restore --- */
 

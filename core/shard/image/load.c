@@ -1,11 +1,4 @@
-/* The requests of a restore, at a node of the store that takes an image.
- *
- * A loaded shard has the number of one that the store may have had before. Three rules keep the two apart:
- *
- * 1. Every storage node erases its shards before any is loaded.
- * 2. It first stores the epoch of the map that asks for that, and holds no shard under an earlier map from then on.
- * 3. A founded shard has promised a ballot far above all earlier ones, so a late message of the former one is refused.
- */
+/* The requests of a restore, at a node of the store that takes an image. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,19 +10,10 @@
 #include "core/shard/image/image__.h"
 #include "core/shard/write/write__.h"
 
-constexpr uint16_t MARK_NODE = 0; /* no peer has this ID, so its mark can hold the epoch of rule 2 */
-constexpr uint64_t BALLOT_STEP = UINT64_C(1) << 36;
 constexpr uint64_t CHECK_NS = 50 * NS_PER_MS;
 constexpr size_t REFUSAL_BYTES = 400;
 
 static const char interrupted[] = "a node has restarted, or a block is missing; run the restore again";
-
-bool image_follow(struct host *self, const struct map *map)
-{
-    self->image.restore = map->image;
-    self->image.map_epoch = map->epoch;
-    return map->image.phase == MAP_IMAGE_LOADING || map->epoch < host_mark_latest(self, HOST_MARK_OWN, MARK_NODE).count;
-}
 
 /* --- Loaded shards --- */
 
@@ -168,19 +152,11 @@ static enum sluice_status wipe(struct host *host)
     const uint64_t since = host->image.restore.since;
     if (host->image.wiped_since == since)
         return SLUICE_OK;
-    host_mark_raise(host, HOST_MARK_OWN, MARK_NODE, (struct host_mark){.count = since}, 0);
-    if (host_mark_durable(host, HOST_MARK_OWN, MARK_NODE).count < since || host_erasing(host))
-        return SLUICE_AGAIN;
-    image_erase_loaded(host);
-    const uint64_t until_ns = host__now(host) + CHECK_NS;
-    bool closed = false;
-    for (uint32_t group = MAP_GROUP; host_next_left(host, group + 1, &group, &closed);) {
-        const enum sluice_status status = host_erase_left(host, group);
-        if (status != SLUICE_OK || host__now(host) > until_ns)
-            return status != SLUICE_OK ? status : SLUICE_AGAIN;
-    }
-    host->image.wiped_since = since;
-    return SLUICE_OK;
+    const enum sluice_status status =
+        host_erasing(host) ? SLUICE_AGAIN : image__discard(host, host__now(host) + CHECK_NS);
+    if (status == SLUICE_OK)
+        host->image.wiped_since = since;
+    return status;
 }
 
 static enum sluice_status open_loaded(struct host *host, const struct image_part *part, char *refusal)
@@ -251,8 +227,7 @@ static enum sluice_status found(struct host *host, const struct image_order *ord
     const struct host_group group = {
         .group = self->group, .epoch = self->epoch, .memory_only = self->is_volatile, .since = order->since};
     if (status == SLUICE_OK)
-        status =
-            group__note_founded(host, &group, instance, self->ballot, BALLOT_STEP, order->step == IMAGE_FOUND_EARLY);
+        status = group__note_founded(host, &group, instance, self->ballot, order->step == IMAGE_FOUND_EARLY);
     self->founded = status == SLUICE_OK;
     return status;
 }

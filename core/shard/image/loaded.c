@@ -12,9 +12,7 @@
 #include "core/versions/replication/survivors.h"
 
 constexpr uint32_t MESSAGE_BYTES_MAX = ENTRY_BODY_BYTES_MAX + (16U << 20);
-/* These leave room for the restored shard's own revisions and elections. */
-constexpr uint64_t REVISION_MAX = UINT64_C(1) << 42;
-constexpr uint64_t BALLOT_MAX = UINT64_C(1) << 62;
+constexpr uint64_t REVISION_MAX = UINT64_C(1) << 42; /* leaves room for the restored shard's own revisions */
 
 static uint64_t applied_of(const struct image__loaded *self)
 {
@@ -110,7 +108,7 @@ static enum sluice_status apply(struct image__loaded *self, struct entry *entry)
     if (entry->index != applied + 1 || self->position != applied || self->machine == NULL)
         return SLUICE_CONFLICT;
     if (entry->group != self->group || entry->epoch != self->epoch || entry->time <= time || entry->kind == ENTRY_MAP ||
-        entry->ballot > BALLOT_MAX || (entry->kind == ENTRY_COMMAND && entry->body == NULL))
+        entry->ballot > IMAGE_BALLOT_MAX || (entry->kind == ENTRY_COMMAND && entry->body == NULL))
         return SLUICE_INVALID;
     struct machine_outcome outcome;
     /* The original's members mean nothing here. */
@@ -169,7 +167,7 @@ static enum sluice_status take_message(struct image__loaded *self, const struct 
 {
     struct peer_snapshot head;
     if (crc32c(data, part->size) != part->crc || peer_snapshot_read(data, part->size, &head) != SLUICE_OK ||
-        head.epoch != self->epoch || MAX(head.upto, part->after) > REVISION_MAX || head.opened > BALLOT_MAX)
+        head.epoch != self->epoch || MAX(head.upto, part->after) > REVISION_MAX || head.opened > IMAGE_BALLOT_MAX)
         return SLUICE_INVALID;
     /* A shard that is new here was created after `since_ns`. */
     if (part->since_ns > self->reached_ns && self->reached_ns != 0)

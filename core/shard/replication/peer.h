@@ -45,7 +45,7 @@ enum peer_kind {
 };
 
 struct peer_header {
-    uint16_t magic;
+    uint16_t magic; /* see peer_magic */
     uint8_t version;
     uint8_t kind; /* enum peer_kind */
     uint32_t group;
@@ -55,6 +55,12 @@ struct peer_header {
         crc; /* CRC32C of the header up to here, then of those bytes: a network's checksum is too weak for a vote */
 };
 _Static_assert(sizeof(struct peer_header) == 24, "frozen layout");
+
+/* A restored shard has the number and epoch of a discarded one, so its messages add the count of restores. */
+static inline uint16_t peer_magic(uint32_t group, uint64_t restores)
+{
+    return (uint16_t)(PEER_MAGIC + (group != 0 ? restores : 0));
+}
 
 struct peer_pairs {
     uint64_t incarnation, peer_incarnation, sent_ns, lease_ns, ceiling, defections;

@@ -103,7 +103,7 @@ bool peers__receive(struct host *self, uint16_t from, const void *data, size_t s
         return false;
     }
     memcpy(&header, data, sizeof(header));
-    if (header.magic != PEER_MAGIC || header.version < PEER_HEADER_VERSION_MIN || header.version > PEER_VERSION) {
+    if (header.version < PEER_HEADER_VERSION_MIN || header.version > PEER_VERSION) {
         /* Damage on the way looks the same, so nothing but a beat changes what is known of the peer. */
         LOG_WARN_ONCE("shard",
                       "node %u sent a message of peer protocol version %u, but this node supports %u to %u; if this "
@@ -125,6 +125,8 @@ bool peers__receive(struct host *self, uint16_t from, const void *data, size_t s
             damaged(self, from);
         return false;
     }
+    if (header.magic != peer_magic(header.group, self->restores))
+        return false;
     hlc_merge(&self->clock, header.time);
     if (header.kind == PEER_PAXOS) {
         receive_paxos(self, from, &header, bytes, size, payload, direct);

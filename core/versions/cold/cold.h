@@ -16,8 +16,8 @@
 /* One column family holds all, so that one memtable flush is one consistent prefix of everything that was written (its
  * C interface flushes column families one by one, which atomic_flush does not join). */
 /* clang-format off */
-/* Keys begin with their kind, then, but for 'N', 'Q', 'V' and 'Y', the group as BE32. Big-endian numbers sort as they
- * count; the complement puts a key's newest version first.
+/* Keys begin with their kind, then, but for 'N', 'Q', 'V', 'Y' and 'Z', the group as BE32. Big-endian numbers sort as
+ * they count; the complement puts a key's newest version first.
  *
  *  'E' revision BE64                            → the entry: header and body, as in the log; or (from
  *                                                 format 5) the header and a shorter block of one: packed/block.h
@@ -58,6 +58,7 @@
  *  'Q' lap BE64, group LE32, version LE64, key  → nothing: a copy has expired values: upkeep/renew.c (from format 6)
  *  'N' digest LE32, size LE32                   → where such a value may be: values/hints.c (from format 5)
  *  'Y'                                          → how far older data is converted: conversion/convert.c (from format 6)
+ *  'Z'                                          → LE64: see store_restores; only a restored cluster has it
  *  'V'                                          → struct cold_stamp */
 /* clang-format on */
 
@@ -151,8 +152,9 @@ struct cold {
     struct records *records;      /* … the record cache */
     struct key_filter *filter;
     struct span_cache *blocks;
-    uint32_t format; /* that the store says it has */
-    bool frozen;     /* `point` reads a snapshot */
+    uint32_t format;   /* that the store says it has */
+    uint64_t restores; /* see store_restores */
+    bool frozen;       /* `point` reads a snapshot */
     /* A shard's own copy of this struct says what its reads may see. */
     uint64_t until;  /* records of later revisions belong to a snapshot that is not whole: they are not there */
     uint64_t gaps;   /* up to here revisions may be missing, beyond it none is */
@@ -170,6 +172,8 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
 void cold_close(struct cold *self);
 /* Says in the store that what follows may be of this format. It is as durable as what follows. */
 enum sluice_status cold_use_format(struct cold *self, uint32_t format) SLUICE_MUST_CHECK;
+/* As durable as what follows, too. */
+enum sluice_status cold_set_restores(struct cold *self, uint64_t restores) SLUICE_MUST_CHECK;
 bool cold__is_corruption(const char *error);
 /* Logs a RocksDB error, frees it and says what it means. Notes that a table is damaged, if that is it. */
 enum sluice_status cold__error(const struct cold *self, const char *what, char *error);

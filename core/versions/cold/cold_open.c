@@ -160,20 +160,50 @@ static rocksdb_options_t *make_options(const struct cold *self, uint32_t blob_by
 }
 
 /* In the same table as what follows it: whatever is found of that, the stamp is found too. */
+static enum sluice_status put_setting(struct cold *self, char kind, struct slice value, const char *what)
+{
+    char *failure = NULL;
+    rocksdb_writeoptions_t *write = rocksdb_writeoptions_create();
+    rocksdb_writeoptions_disable_WAL(write, 1);
+    rocksdb_put(self->db, write, &kind, 1, value.data, value.size, &failure);
+    rocksdb_writeoptions_destroy(write);
+    return failure != NULL ? cold__error(self, what, failure) : SLUICE_OK;
+}
+
 enum sluice_status cold_use_format(struct cold *self, uint32_t format)
 {
     const struct cold_stamp stamp = {.magic = COLD_STAMP_MAGIC, .format = format};
-    char *failure = NULL;
     ASSERT(format <= COLD_FORMAT);
     if (format <= self->format)
         return SLUICE_OK;
-    rocksdb_writeoptions_t *write = rocksdb_writeoptions_create();
-    rocksdb_writeoptions_disable_WAL(write, 1);
-    rocksdb_put(self->db, write, "V", 1, (const char *)&stamp, sizeof(stamp), &failure);
-    rocksdb_writeoptions_destroy(write);
-    if (failure != NULL)
-        return cold__error(self, "writing the format", failure);
-    self->format = format;
+    const enum sluice_status status =
+        put_setting(self, 'V', (struct slice){&stamp, sizeof(stamp)}, "writing the format");
+    if (status == SLUICE_OK)
+        self->format = format;
+    return status;
+}
+
+enum sluice_status cold_set_restores(struct cold *self, uint64_t restores)
+{
+    const enum sluice_status status =
+        put_setting(self, 'Z', (struct slice){&restores, sizeof(restores)}, "writing the count of restores");
+    if (status == SLUICE_OK)
+        self->restores = restores;
+    return status;
+}
+
+static enum sluice_status read_restores(struct cold *self, char *error, size_t error_size)
+{
+    uint8_t stored[COLD_TABLE_BYTES_MAX];
+    size_t size = 0;
+    const enum sluice_status status = cold__get_short(self, (struct slice){"Z", 1}, stored, &size);
+    if (status == SLUICE_NOT_FOUND)
+        return SLUICE_OK;
+    if (status != SLUICE_OK || size != sizeof(self->restores)) {
+        snprintf(error, error_size, "the local database's count of restores cannot be read");
+        return status != SLUICE_OK ? status : SLUICE_CORRUPT;
+    }
+    memcpy(&self->restores, stored, size);
     return SLUICE_OK;
 }
 
@@ -289,6 +319,8 @@ enum sluice_status cold_open(struct cold *self, const struct store_options *opti
         return status;
     }
     status = check_stamp(self, error, error_size);
+    if (status == SLUICE_OK)
+        status = read_restores(self, error, error_size);
     if (status != SLUICE_OK)
         cold_close(self);
     return status;

@@ -332,6 +332,22 @@ enum sluice_status store_erase(struct store *self, uint32_t group)
     return reach(self, &scratch, ITEM_ERASE);
 }
 
+uint64_t store_restores(const struct store *self)
+{
+    return self->cold.restores;
+}
+
+enum sluice_status store_set_restores(struct store *self, uint64_t restores)
+{
+    enum sluice_status status = reach(self, NULL, ITEM_BARRIER);
+    if (status == SLUICE_OK)
+        status = cold_set_restores(&self->cold, restores);
+    if (status != SLUICE_OK)
+        return status;
+    store__flush_now(self);
+    return (enum sluice_status)atomic_load(&self->error);
+}
+
 void store__unlink_group(struct store_group **list, const struct store_group *group)
 {
     while (*list != group)

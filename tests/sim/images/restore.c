@@ -332,12 +332,27 @@ static void lag(struct sim_event *event)
     free(event);
 }
 
-/* The laggard has the restored shards, but only maps from before the restore on its disk. */
+/* Where disks are rolled back, a node's start takes a copy of its disk, which here has the shards that will go. */
+static void copy_a_disk(void)
+{
+    struct sim_node *node = &sim.nodes[1 + draw(sim.node_count)];
+    if (sim.faults.lie == 0 || sim.node_count < 3)
+        return;
+    pause_up_to(500 * NS_PER_MS);
+    if (node->up)
+        (void)sim_crash(node);
+}
+
+/* The laggard has the restored shards, but only maps from before the restore on its disk. Another node may come back
+ * with a copy of its disk from before the restore. */
 static void restart_a_node(void)
 {
-    struct sim_node *node = &sim.nodes[sim.laggard != 0 ? sim.laggard : 1 + draw(sim.node_count)];
+    uint32_t id = sim.laggard;
+    for (uint32_t other = 1; other <= sim.node_count && id == 0; other++)
+        id = sim.nodes[other].copy.taken ? other : 0;
+    struct sim_node *node = &sim.nodes[id != 0 ? id : 1 + draw(sim.node_count)];
     sim.healing = false;
-    if (node->up && (sim.laggard != 0 || draw(2) == 0))
+    if (node->up && (id != 0 || draw(2) == 0))
         (void)sim_crash(node);
     sim.laggard = 0;
 }
@@ -359,6 +374,7 @@ void sim_restore(const struct sim_chain *chain)
         await_level();
         is_empty = !races || race();
     }
+    copy_a_disk();
     const bool pauses = draw(3) == 0;
     if (sim.node_count >= 3 && draw(3) == 0) {
         sim.laggard = 1 + (uint32_t)draw(sim.node_count);

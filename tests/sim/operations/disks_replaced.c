@@ -15,7 +15,7 @@ static void drop_copy(struct sim_node *node)
 
 static void take_copy(struct sim_node *node)
 {
-    for (uint32_t group = 0; group <= sim.group_count; group++)
+    for (uint32_t group = 0; group <= SIM_GROUPS_MAX; group++)
         if (node->store[group].closed != NULL && versions_gaps(node->store[group].closed) > 0)
             return; /* it cannot be made again from its entries */
     drop_copy(node);
@@ -23,10 +23,11 @@ static void take_copy(struct sim_node *node)
     sim_device_copy(&node->disk, &copy->disk);
     copy->disk.written_capacity = copy->disk.written_count;
     copy->disk.lied = node->disk.lied;
-    for (uint32_t group = 0; group <= sim.group_count; group++)
+    for (uint32_t group = 0; group <= SIM_GROUPS_MAX; group++)
         copy->store[group] = sim_store_copy(node, group);
     copy->taken = copy->unread = true;
     copy->life = node->life;
+    copy->restores = node->restores;
     copy->joined = node->joined;
     copy->founders = node->founders;
     copy->empty = node->empty;
@@ -70,9 +71,10 @@ static void roll_back(struct sim_node *node)
     sim_disk_free(node);
     sim_store_wipe(node);
     node->disk = copy->disk;
-    for (uint32_t group = 0; group <= sim.group_count; group++)
+    for (uint32_t group = 0; group <= SIM_GROUPS_MAX; group++)
         node->store[group] = (struct sim_kept){.closed = copy->store[group], .held = copy->store[group] != NULL};
     node->life = copy->life;
+    node->restores = copy->restores;
     node->joined = copy->joined;
     node->founders = copy->founders;
     node->empty = copy->empty;
@@ -105,7 +107,7 @@ bool sim_rollback_unnoticed(void)
 
 void sim_perhaps_replace_disk(struct sim_node *node)
 {
-    if (sim.faults.lie == 0 || sim.healing || sim.restoring || node->rebuild || node->rolled_back ||
+    if (sim.faults.lie == 0 || sim.healing || node->rebuild || node->rolled_back ||
         map_node_find(sim.map, (uint16_t)node->id)->state != MAP_NODE_UP)
         return;
     bool may_lose = sim.now >= sim.asked_until && sim_may_lie(node);

@@ -157,9 +157,11 @@ bool sim_may_lie(const struct sim_node *node)
 {
     if (sim_rollback_unnoticed())
         return false; /* those who know of it must not forget */
-    if (sim.map->epoch == 0 || sim.restoring)
+    if (sim.map->epoch == 0)
         return false; /* what a quorum has never had, it can't mend */
-    for (uint32_t group = 0; group <= sim.group_count; group++) {
+    /* A restart ends the load of an image, and the restore begins again. */
+    const uint32_t last = sim.map->image.phase == MAP_IMAGE_LOADING ? MAP_GROUP : sim.group_count;
+    for (uint32_t group = 0; group <= last; group++) {
         uint64_t members = sim.placement[group].members, sound = 0;
         if (!node->store[group].held && (sim_wanted(group) & bit(node->id)) == 0)
             continue;

@@ -15,6 +15,8 @@ enum sluice_status __wrap_store_erase_later(struct store *store, uint32_t group)
 bool __wrap_store_erasing(struct store *store);
 bool __wrap_store_next_group(const struct store *store, uint32_t from, uint32_t *group);
 void __wrap_store_flush(struct store *store);
+uint64_t __wrap_store_restores(const struct store *store);
+enum sluice_status __wrap_store_set_restores(struct store *store, uint64_t restores);
 
 bool sim_persistent(uint32_t group)
 {
@@ -122,6 +124,17 @@ void __wrap_store_flush(struct store *store)
     (void)store;
 }
 
+uint64_t __wrap_store_restores(const struct store *store)
+{
+    return node_of(store)->restores;
+}
+
+enum sluice_status __wrap_store_set_restores(struct store *store, uint64_t restores)
+{
+    node_of(store)->restores = restores;
+    return SLUICE_OK;
+}
+
 static struct versions *up_to(struct versions *whole, uint32_t group, uint64_t revision)
 {
     struct sim_replay replay;
@@ -185,6 +198,7 @@ void sim_store_durable(struct sim_node *node, uint32_t group, uint64_t revision)
 
 void sim_store_wipe(struct sim_node *node)
 {
+    node->restores = 0;
     for (uint32_t group = 0; group <= SIM_GROUPS_MAX; group++) {
         if (node->store[group].closed != NULL)
             drop(node->store[group].closed);

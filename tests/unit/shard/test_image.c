@@ -130,3 +130,42 @@ Test(shard_image, an_idempotency_key_outlives_the_downtime_of_a_restore)
     small_run(50 * SMALL_MS);
     cr_assert(link.replies == 1 && (link.header.flags & WIRE_FLAG_REPLAYED) != 0);
 }
+
+static bool is_forgotten(uint32_t group)
+{
+    const struct small_node *node = &small.nodes[1];
+    for (size_t i = 0; i < node->record_count; i++)
+        if (node->records[i].type == WAL_FORGET && node->records[i].group == group)
+            return true;
+    return false;
+}
+
+Test(shard_image, a_wal_that_has_lost_the_record_of_a_restore_brings_no_discarded_entry_back)
+{
+    const struct map_image restored = {.since = 2, .restores = 1};
+    struct store *store = NULL;
+    char error[256] = "";
+    cr_assert_eq(store_open(&(struct store_options){.path = "/image", .memory = true}, &store, error, sizeof(error)),
+                 SLUICE_OK, "%s", error);
+    small_open(1);
+    small.stores[1] = store;
+    small_start(1);
+    const struct host_group other = {.group = 2, .epoch = 1, .replicas = {1}, .replica_count = 1};
+    cr_assert_eq(host_group_add(small.nodes[1].host, &other), SLUICE_OK);
+    small_run(1000 * SMALL_MS);
+    for (int i = 0; i < 3; i++)
+        small_put("key", "old", 3);
+    const size_t before = small.nodes[1].record_count;
+    follow(1, restored);
+    cr_assert(small_replica(1) == NULL && store_restores(store) == 1 && is_forgotten(1) && is_forgotten(2));
+
+    small_stop(1);
+    small.nodes[1].record_count = before;
+    small_start(1);
+    cr_assert_eq(small_replica(1)->paxos.last, 0);
+    follow(1, restored);
+    cr_assert(is_forgotten(2), "the WAL would keep the entries of a shard that is not opened");
+    cr_assert(image_follow(small.nodes[1].host, &(struct map){.epoch = 1}), "an older map opens no shard");
+    small_stop(1);
+    store_close(store);
+}

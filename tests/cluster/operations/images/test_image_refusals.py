@@ -3,7 +3,9 @@
 import gzip
 import json
 import os
+import pathlib
 import random
+import shutil
 import subprocess
 
 import pytest
@@ -118,3 +120,32 @@ def test_a_restore_that_a_restart_interrupts_can_be_repeated(chain, nodes):
         assert restore.returncode in FAILURE and "again" in said, said
         target.cli("restore", folder)
         assert contents(target) == expected
+
+
+@pytest.mark.deep
+def test_a_disk_from_before_the_restore_is_rebuilt(chain, tmp_path):
+    folder, expected, _ = chain
+    with Site(nodes=3) as target:
+        node, data = target.nodes[3], target.directory / "node3"
+
+        def await_node():
+            wait_for(lambda: target.status()["nodes"][2].get("rebuilding") is False, 60, "node 3 does not vote")
+
+        await_node()
+        node.kill()
+        shutil.copytree(data, tmp_path / "copy")
+        node.start()
+        wait_for(lambda: target.cli("restore", folder, status=None).returncode == 0, 120, "the restore fails")
+        node.kill()
+        shutil.rmtree(data)
+        shutil.copytree(tmp_path / "copy", data)
+        node.start()
+        wait_for(lambda: "replicas from before" in pathlib.Path(node.log).read_text(), 60, "node 3 keeps its shards")
+        await_node()
+        target.nodes[1].kill()
+        target.nodes[2].kill()
+        for key, versions in expected.items():
+            for version in versions:
+                if not version["deleted"]:
+                    query = f"?version={version['version']}&consistency=stable"
+                    wait_for(lambda key=key, query=query: target.http().get(key, query).status == 200, 60, f"node 3 lacks {key}{query}")
