@@ -110,6 +110,16 @@ static void check_divergence(uint32_t group)
                  (int)sum.rebuilt_replicas, (int)sum.divergent_versions);
 }
 
+/* A report of a full disk forbids rebuilds. If the message that revokes it is lost, it counts until it expires. */
+static void await_free_disks(void)
+{
+    const uint64_t until = sim.now + PASS_NS_MAX;
+    for (const struct sim_node *node = &sim.nodes[1]; node <= &sim.nodes[sim.node_count]; node++)
+        while (node->up && node->host->disk.full != 0)
+            if (sim.now > until || !sim_run_one())
+                sim_fail("liveness: node %u still takes a disk for full, long after the last fault", node->id);
+}
+
 void sim_scrub_check_end(void)
 {
     if (!scrubs())
@@ -120,6 +130,7 @@ void sim_scrub_check_end(void)
             sim_store_damage(&sim.nodes[id]);
     (void)scrub_all();
     check_repaired();
+    await_free_disks();
     if (!sim.retains) /* else the version could go, or count as deleted */
         check_divergence(1);
 }
