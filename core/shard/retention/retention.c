@@ -877,10 +877,12 @@ void retain__turn(struct replica *self, uint64_t now)
             decide(self);
         idempotency__lead(self);
     }
-    if (due || restate__has_work(&retain->restate))
+    /* A version that is made before a restore has ended would count as the store's own data, and forbid a repeat. */
+    const bool writes = self->host->image.restore.phase == MAP_IMAGE_NONE;
+    if (writes && (due || restate__has_work(&retain->restate)))
         restate__turn(&retain->restate, self, now);
     measured_bytes__turn(&retain->measured_bytes, self, now);
-    const bool current = retain->map_epoch >= machine_retention_epoch(self->machine);
+    const bool current = writes && retain->map_epoch >= machine_retention_epoch(self->machine);
     if (retain->scoped.count == 0 && !retain->scoped.incomplete)
         expiry__turn(&retain->expiry, self, current, now);
     else

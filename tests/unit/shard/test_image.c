@@ -99,6 +99,29 @@ Test(shard_image, nothing_ages_between_the_image_and_the_end_of_its_restore)
     cr_assert_eq(clock__before(host, 200 * S), image.at_ns - 300 * S);
 }
 
+static bool oldest_is_deleted(void)
+{
+    struct version latest;
+    cr_assert_eq(versions_latest(small_replica(1)->versions, (struct slice){"0", 1}, false, &latest), SLUICE_OK);
+    const bool deleted = (latest.flags & VERSION_TOMBSTONE) != 0;
+    version_release(&latest);
+    return deleted;
+}
+
+Test(shard_image, a_size_limit_deletes_no_object_until_the_restore_has_ended)
+{
+    static const char value[1000];
+    struct host *host = small.nodes[start(1)].host;
+    for (char key[] = "0"; key[0] < '5'; key[0]++)
+        small_put(key, value, sizeof(value));
+    follow(1, (struct map_image){.phase = MAP_IMAGE_PAUSED, .since = 2});
+    host_group_retain(host, 1, &(struct host_retention){.max_bytes = 3 * sizeof(value), .map_epoch = 2});
+    small_run(5 * S);
+    cr_assert_not(oldest_is_deleted());
+    follow(1, (struct map_image){.since = 2});
+    cr_assert(small_until(oldest_is_deleted, 5 * S));
+}
+
 Test(shard_image, ages_go_on_from_the_image_once_the_store_runs)
 {
     struct host *host = small.nodes[start(1)].host;
