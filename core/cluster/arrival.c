@@ -155,6 +155,9 @@ static void look_whether_settled(void *arg, const struct host_group_status *stat
     const struct map_shard *shard = status->group == MAP_GROUP ? &map->group : map_shard_find(map, status->group);
     if (shard == NULL || shard->moving == 0 || shard->epoch != status->epoch || strcmp(status->role, "leader") != 0)
         return;
+    /* Until the replica has followed the map that asks for the move, its status is of an earlier one. */
+    if (shard->moving > settling->participant->map_epoch_seen)
+        return;
     if (status->members != map_wanted(shard) || !status->settled ||
         json_array_size(settling->shards) >= SETTLE_REPORT_MAX)
         return;
@@ -179,7 +182,7 @@ void arrival__settle(struct participant *self, const struct map *map, uint64_t n
         self->settle_at_ns = self->report_at_ns;
         return;
     }
-    struct settling settling = {.map = map, .shards = json_array()};
+    struct settling settling = {.participant = self, .map = map, .shards = json_array()};
     self->settle_at_ns = UINT64_MAX;
     if (!arrival__anything_moves(map)) {
         json_decref(settling.shards);
