@@ -131,7 +131,13 @@ uint64_t __wrap_store_restores(const struct store *store)
 
 enum sluice_status __wrap_store_set_restores(struct store *store, uint64_t restores)
 {
-    node_of(store)->restores = restores;
+    struct sim_node *node = node_of(store);
+    for (uint32_t group = 1; group <= SIM_GROUPS_MAX; group++) {
+        const struct versions *versions = node->store[group].open ?: node->store[group].closed;
+        if (versions != NULL && versions_applied(versions, NULL) > 0)
+            sim_fail("restore: node %u takes the discarded group %u for a restored one", node->id, group);
+    }
+    node->restores = restores;
     return SLUICE_OK;
 }
 

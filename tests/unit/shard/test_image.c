@@ -154,6 +154,21 @@ Test(shard_image, an_idempotency_key_outlives_the_downtime_of_a_restore)
     cr_assert(link.replies == 1 && (link.header.flags & WIRE_FLAG_REPLAYED) != 0);
 }
 
+Test(shard_image, a_replica_takes_no_entry_from_the_other_side_of_a_restore)
+{
+    const uint16_t other = (uint16_t)(start(3) % 3 + 1);
+    small_run(100 * SMALL_MS);
+    const uint64_t last = small_replica(other)->paxos.last;
+    small.nodes[other].host->restores = 1;
+    small_put("key", "1", 1);
+    small_run(S);
+    cr_assert_eq(small_replica(other)->paxos.last, last);
+    small.nodes[other].host->restores = 0;
+    small_put("key", "2", 1);
+    small_run(S);
+    cr_assert_geq(small_replica(other)->paxos.last, last + 2);
+}
+
 static bool is_forgotten(uint32_t group)
 {
     const struct small_node *node = &small.nodes[1];
