@@ -127,8 +127,9 @@ static enum sluice_status start(struct image__source *self)
 
 /* --- Entries --- */
 
-static void count_run(const struct export_run *run, struct image_response *out)
+static uint32_t count_versions(const struct export_run *run)
 {
+    uint32_t count = 0;
     const struct export_entry *items = (const void *)run->entries.data;
     const struct export_made *made = (const void *)run->made.data;
     for (size_t i = 0; i < run->count; made += items[i++].made_count) {
@@ -140,8 +141,9 @@ static void count_run(const struct export_run *run, struct image_response *out)
         if (items[i].made_count == 0 || wire_command_read(body->data, body->size, &command, &why) != SLUICE_OK)
             continue;
         for (uint32_t k = 0; k < items[i].made_count && wire_operation_next(command, &offset, &view); k++)
-            out->versions += made[k].version != 0 && !wire_key_internal(view.key, view.operation->key_size);
+            count += made[k].version != 0 && !wire_key_internal(view.key, view.operation->key_size);
     }
+    return count;
 }
 
 static enum sluice_status give_records(struct image__source *self, struct image__message *out)
@@ -167,25 +169,42 @@ static enum sluice_status give_records(struct image__source *self, struct image_
 
 /* Small values are mostly headers, which shrink to an eighth. Large values are often compressed already. The head
  * stays plain, because the reactor completes it. */
-static void encode_run(struct export_run *run)
+static void compress_message(struct export_run *run)
 {
     constexpr size_t head = sizeof(struct peer_snapshot);
     const size_t values = MAX(run->count, run->made.size / sizeof(struct export_made));
-    struct buf *plain = run->message = chunk__encode(run, (struct peer_snapshot){0});
-    if (plain == NULL || plain->size > IMAGE_FRAME_BYTES_MAX || run->bytes >= values * SMALL_VALUE_BYTES)
+    struct buf *plain = run->message;
+    if (plain->size > IMAGE_FRAME_BYTES_MAX || run->bytes >= values * SMALL_VALUE_BYTES)
         return;
     struct buf *packed = buf_create(plain->size);
     if (packed == NULL)
         return;
     const size_t size = ZSTD_compress(packed->data + head, plain->size - head, plain->data + head, plain->size - head,
                                       COMPRESSION_LEVEL);
-    run->compressed = !ZSTD_isError(size);
+    memcpy(packed->data, plain->data, head);
+    struct buf *message = ZSTD_isError(size) ? NULL : buf_dup(packed->data, (uint32_t)(head + size));
+    run->compressed = message != NULL;
     if (run->compressed) {
-        memcpy(packed->data, plain->data, head);
-        run->message = buf_dup(packed->data, (uint32_t)(head + size));
+        run->message = message;
         buf_unref(plain);
     }
     buf_unref(packed);
+}
+
+/* The thread that has allocated the entries frees them, while they are in its cache. A lost one must still be named. */
+static void encode_run(struct export_run *run)
+{
+    struct export_entry *items = (void *)run->entries.data;
+    run->message = chunk__encode(run, (struct peer_snapshot){0});
+    if (run->message == NULL)
+        return;
+    run->versions = count_versions(run);
+    for (size_t i = 0; i < run->count; i++)
+        if (!items[i].entry.lost) {
+            buf_unref(items[i].entry.body);
+            items[i].entry.body = NULL;
+        }
+    compress_message(run);
 }
 
 static struct buf *take_message(const struct image__source *self, struct export_run *run)
@@ -203,13 +222,13 @@ static struct buf *take_message(const struct image__source *self, struct export_
 
 static enum sluice_status give_run(struct image__source *self, struct export_run *run, struct image__message *out)
 {
-    count_run(run, &out->response);
+    out->response.versions = run->message != NULL ? run->versions : count_versions(run);
     const bool has_lost = image__note_lost(self->replica->versions, run, out);
     if (self->request.stage == IMAGE_TAIL &&
         (run->count != run->next - run->first || has_lost || run->first <= versions_gaps(self->replica->versions)))
         return SLUICE_GONE;
     self->revision = run->next;
-    out->part.compressed = run->message != NULL && run->compressed;
+    out->part.compressed = run->compressed;
     if (run->message != NULL)
         return give(out, take_message(self, run));
     return give(out, chunk__encode(run, head_of(self, PEER_SNAPSHOT_ENTRIES)));

@@ -371,6 +371,8 @@ static void *work(void *arg)
 {
     struct exporter *self = arg;
     pthread_setname_np(pthread_self(), "export");
+    /* It then does not take the processor from the reactor that wakes it. */
+    (void)pthread_setschedparam(pthread_self(), SCHED_BATCH, &(const struct sched_param){0});
     pthread_mutex_lock(&self->mutex);
     while (!self->stop) {
         struct export_job *job = STAILQ_FIRST(&self->queue);

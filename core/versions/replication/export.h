@@ -36,6 +36,7 @@ struct export_run {
     struct bytes records;      /* struct dedup_record; they may reach beyond `next` */
     struct export_facts facts; /* all that export_start_facts gives */
     struct buf *message;       /* NULL, or what an export_encode has made of the run */
+    uint32_t versions;         /* the same */
     bool compressed;           /* the same */
 };
 void export_run_deinit(struct export_run *self);
