@@ -90,10 +90,12 @@ sim_paxos := $(out)/tests/sim/paxos/sim_paxos
 check_library := $(out)/tests/libcheck.a
 # A node of a release that is one ahead (protocol/release.c), for tests that roll it out.
 next_release := $(out)/next/sluiced
+# One that holds its cluster at the last release's level, for tests of the data that is stored there.
+held_release := $(out)/held/sluiced
 # A node whose runs record no evidence, for tests/bench/delivery.py.
 without_evidence := $(out)/sluiced-without-evidence
 chaos_programs := $(out)/tests/chaos/load $(out)/tests/chaos/weather
-test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linear $(chaos_programs) $(next_release) $(without_evidence) $(addprefix $(out)/,$(single))
+test_programs := $(unit_programs) $(sim_program) $(sim_paxos) $(out)/tests/linear $(chaos_programs) $(next_release) $(held_release) $(without_evidence) $(addprefix $(out)/,$(single))
 
 .PHONY: all run deps test test-deep test-long lint chaos kills ledger past unit units tests sim sim-paxos sim-campaign coverage mutants model stress bench demo fuzz fuzzers rdma-vm libraries format clean help
 all: libraries $(programs) $(video_program) $(modules) ## build the programs and the example lambdas (the default)
@@ -101,7 +103,7 @@ libraries: $(libraries)
 tests: $(test_programs) ## build every test program
 .PHONY: test-helpers units-forking
 # What the pytest tests of `make test` run, besides the product.
-test-helpers: $(next_release) $(addprefix $(out)/,$(filter tests/cluster/%,$(single))) $(out)/tests/unit/lambda/fixtures/hostile.so
+test-helpers: $(next_release) $(held_release) $(addprefix $(out)/,$(filter tests/cluster/%,$(single))) $(out)/tests/unit/lambda/fixtures/hostile.so
 units: $(patsubst %,$(out)/tests/unit-%,$(or $(UNIT),$(units)))
 units-forking: $(forking_programs)
 
@@ -123,6 +125,9 @@ $(out)/%.c.o: %.c $(out)/flags | $(proto_c)
 $(out)/next/%.c.o: CFLAGS += -DSLUICE_RELEASE_NEXT
 $(out)/next/%.c.o: %.c $(out)/flags | $(proto_c)
 	$(call say,NEXT,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
+$(out)/held/%.c.o: CFLAGS += -DSLUICE_RELEASE_HELD
+$(out)/held/%.c.o: %.c $(out)/flags | $(proto_c)
+	$(call say,HELD,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
 $(out)/%.cc.o: %.cc $(out)/flags | $(proto_c)
 	$(call say,CXX,$<)mkdir -p $(@D); $(CXX) $(cxxflags) -c -o $@ $<
 $(out)/gen/%.pb-c.c: %.proto
@@ -155,6 +160,7 @@ $(out)/sluiced: $(call objects,node/main)
 $(out)/sluice-gateway: $(call objects,gateway/main)
 $(out)/fabric-perf: $(call objects,core/rdma/main)
 $(next_release): $(out)/next/protocol/release.c.o $(call objects,node/main)
+$(held_release): $(out)/held/protocol/release.c.o $(call objects,node/main)
 $(without_evidence): $(call objects,tests/bench/evidence node/main)
 $(without_evidence): LDFLAGS += -Wl,--wrap=lambda__evidence_reset
 $(check_library): $(call objects,tests/check)

@@ -19,10 +19,9 @@ info:
 
     **Two clocks.** Each version has a commit timestamp (*platform time*) and an event time (*object time*). A client
     sets the event time with `Sluice-Object-Time`; it defaults to the commit timestamp. With `clock=object`, a read
-    returns the version with the highest event time up to the requested time, or the newest of several. A version that
-    arrives later than its pool's `lateness` allows is marked `late` and is ignored by such reads. Their result is
-    therefore final (`Sluice-Closed: true`) once the lateness has passed, and never in a pool without a lateness. If you
-    cannot wait, read at the current time and read again later for the final result.
+    returns the version with the highest event time up to the requested time, or the newest of several. Every version
+    counts, whenever it arrives. A time is final (`Sluice-Closed: true`) once its pool's `lateness` has passed, and never
+    in a pool without one. Only a late write, an import or a correction then changes the result.
 
     **Mirrors.** With `clock=source`, a get, listing or snapshot shows mirrored keys as of a commit timestamp at their
     sources. It waits until every mirror that it covers has passed `at`; the default is the latest instant that all have
@@ -3390,7 +3389,7 @@ components:
     StepStates: {name: states, in: query, description: "Instead of statistics, give the time in each state. A state lasts until the next reading.", schema: {type: boolean, default: false}}
     StepIncrease: {name: increase, in: query, description: "Also compute the increase of a counter.", schema: {type: boolean, default: false}}
     StepGaps: {name: gaps, in: query, description: "If versions after `from` have been removed, mark the series as `incomplete`, instead of 410.", schema: {type: boolean, default: false}}
-    BulkBackfill: {name: backfill, in: query, description: "Store event times that the pool's lateness does not allow, instead of returning 422. This changes final results, and needs the admin role for the keys.", schema: {type: boolean, default: false}}
+    BulkBackfill: {name: backfill, in: query, description: "The records are history, so the nodes do not report them as late. With `replace`, it allows event times that are older than the pool's lateness, and needs the admin role for the keys.", schema: {type: boolean, default: false}}
     BulkReplace: {name: replace, in: query, description: "Records supersede their key's other readings of the same event time.", schema: {type: boolean, default: false}}
     BulkEvict: {name: evict, in: query, description: "Store old records even if retention then removes newer readings, instead of leaving them out or returning 422.", schema: {type: boolean, default: false}}
     PointUser: {name: u, in: query, description: "Ignored, because the token names its subject.", schema: {type: string}}
@@ -3778,7 +3777,7 @@ components:
         time_ns: {$ref: "#/components/schemas/Nanoseconds"}
         object_time: {$ref: "#/components/schemas/Time"}
         object_time_ns: {$ref: "#/components/schemas/Nanoseconds"}
-        late: {description: "The event time exceeded the pool's lateness, so reads by event time ignore this version.", type: boolean, const: true}
+        late: {description: "In the response to a write: its event time was final already. In a read: an earlier release has stored it as late, so reads by event time ignore it.", type: boolean, const: true}
         traceparent: {$ref: "#/components/schemas/Traceparent", description: "The trace context of the write, if it had one."}
         labels: {$ref: "#/components/schemas/Labels"}
         deleted: {type: boolean}
@@ -3883,7 +3882,7 @@ components:
             properties:
               key: {type: string}
               incomplete: {type: boolean}
-              late: {description: "By event time, in the key's first page: how many late readings the steps leave out, if any. `Sluice-Warning` names the remedy.", type: integer}
+              late: {description: "By event time, in the key's first page: how many late readings of earlier releases the steps leave out, if any. `Sluice-Warning` names the remedy.", type: integer}
               steps: {description: "The steps that have values, an increase or a state.", type: array, items: {$ref: "#/components/schemas/AggregateStep"}}
         at: {type: string}
         at_ns: {type: string}
@@ -4082,7 +4081,7 @@ components:
             age: {description: "Nanoseconds, or a duration such as `12h`; at least 1 s. The default is one hour.", type: [string, integer, "null"]}
             bytes: {description: "A size such as `20GiB`, divided among the shards. The default is 1 GiB for each shard.", type: [string, integer, "null"]}
         event_time_unit: {description: "The unit of event times that are whole numbers below 10^16 without one. It stays until another is given, and the empty string removes it.", enum: [s, ms, us, ns, ""]}
-        lateness: {description: "How far an event time may lag: nanoseconds, or a whole number with ms, s, m, h, d, w or y. With 0, no version is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
+        lateness: {description: "How far an event time may lag: nanoseconds, or a whole number with ms, s, m, h, d, w or y. With 0, no write is late and no read by event time is final. A change applies to later writes.", type: [string, integer], examples: ["500000000"]}
         sources: {description: "The names of all writers of the pool, 1 to 255 bytes each. An event time is final once each has reported it with `POST /v1/progress/{name}`, or once the `lateness`, which is required, has passed.", type: [array, string, "null"], maxItems: 64, items: {type: string}, examples: [[bridges/barn]]}
         deltas:
           description: The accepted patch formats, and the longest chain of patches between two full values.

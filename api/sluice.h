@@ -98,7 +98,7 @@ struct sluice_object {
     bool deleted;
     bool created;   /* a write's answer: nothing, or a tombstone, was there before */
     bool restored;  /* it came from a backup */
-    bool late;      /* its object time was older than the pool's lateness allows: it is not on the object clock */
+    bool late;      /* of a write: its object time was final already; of a read: a release before 0.8.0 has hidden it */
     bool patch;     /* the data leads from sluice_get.since to this version; the content type is that of a PATCH */
     bool lost;      /* values were asked for, but this one is corrupt on all replicas and comes without data */
     uint8_t ranged; /* private, for sluice_range_position */

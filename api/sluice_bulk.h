@@ -20,8 +20,8 @@ struct sluice_put_many {
     struct sluice_call call;                /* the timeout is for each step */
     const struct sluice_operation *records; /* puts without conditions, in any pools; borrowed until the answer */
     size_t record_count;
-    /* Stores event times that the pool's lateness does not allow, which changes final results. Otherwise such a record
-     * is UNPROCESSABLE. */
+    /* The records are history, so the nodes do not report them as late. Without it, a replacement of a reading whose
+     * time is final is UNPROCESSABLE. */
     bool backfill;
     /* With `position` plus its index, this identifies a record that has no event time. NULL: none. */
     const char *idempotency_key;

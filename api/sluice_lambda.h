@@ -143,7 +143,7 @@ typedef int (*sluice_visit)(void *arg, const struct sluice_lambda_object *object
  * values, instead of failing with SLUICE_LAMBDA_GONE. */
 #define SLUICE_QUERY_ALLOW_PARTIAL 7u
 /* Their flags. */
-#define SLUICE_QUERY_EVENT_TIME 1u  /* by event time, without late versions; otherwise by commit timestamp */
+#define SLUICE_QUERY_EVENT_TIME 1u  /* by event time; otherwise by commit timestamp */
 #define SLUICE_QUERY_PREFIX     2u  /* `key` is a prefix: for AT, and for an ascending RANGE by commit timestamp */
 #define SLUICE_QUERY_DESCENDING 4u  /* RANGE: the newest first */
 #define SLUICE_QUERY_VALUES     8u  /* otherwise `value` is NULL */

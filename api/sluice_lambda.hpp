@@ -1256,7 +1256,7 @@ class window : public event
     explicit window(const sluice_event &raw) : event(raw), start_(raw.window_start_ns), end_(raw.window_end_ns) {}
     instant start() const { return detail::instant_of(start_); }
     instant end() const { return detail::instant_of(end_); }
-    /* In order of event time, without deletions and late versions. */
+    /* In order of event time, without deletions. */
     auto versions(const context &from) const
     {
         return from.range(key())

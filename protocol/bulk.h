@@ -28,7 +28,7 @@ enum bulk_room {
 struct bulk_condition {
     uint64_t follows; /* not 0: the client's command that is so many sequence numbers earlier must have succeeded */
     uint32_t ties;    /* the key may have at most so many versions with this event time; below BULK_TIES_MAX */
-    bool backfill;    /* the pool's lateness does not apply */
+    bool backfill;    /* it is history, and so not late */
     /* A put with BACKDATED_LABEL needs a current value, and any other must not be older than
      * that. The remaining fields need this one. */
     bool guarded;

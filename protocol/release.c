@@ -14,6 +14,18 @@ const struct release sluice_release = {
                 {.level = 9, .node = 8, .log = 5, .store = 7}},
     .format_count = 3,
 };
+#elifdef SLUICE_RELEASE_HELD
+/* This release as it works during a rolling upgrade from the last one, for tests. */
+const struct release sluice_release = {
+    .level_min = 1,
+    .level = 7,
+    .peer_min = 5,
+    .peer = 5,
+    .fabric_min = 1,
+    .fabric = 1,
+    .formats = {{.level = 7, .node = 6, .log = 4, .store = 6}},
+    .format_count = 1,
+};
 #else
 const struct release sluice_release = {
     .level_min = 1,

@@ -33,8 +33,7 @@ static const struct {
     {"sluice_camera_bytes_total", "Bytes of the frames stored.", AT(stored_bytes)},
     {"sluice_camera_pictures_total", "Scaled pictures stored.", AT(stored_pictures)},
     {"sluice_camera_dropped_frames_total", "Complete frames that were received but not stored.", AT(frames.dropped)},
-    {"sluice_camera_late_frames_total", "Frames stored that came late, so that reads by event time ignore them.",
-     AT(late_frames)},
+    {"sluice_camera_late_frames_total", "Frames stored that came after their event time was final.", AT(late_frames)},
     {"sluice_camera_gaps_total", "Times that the recording resumed after a loss.", AT(gaps)},
     {"sluice_camera_disconnects_total", "Connections that broke off or froze.", AT(disconnects)},
 };

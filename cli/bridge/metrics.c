@@ -13,7 +13,7 @@ static const struct {
     [BRIDGE_STORED] = {"stored_total", "Messages stored."},
     [BRIDGE_STORED_BYTES] = {"stored_bytes_total", "Payload bytes of the messages stored."},
     [BRIDGE_WITHOUT_TIME] = {"without_time_total", "Messages stored whose event time was missing or invalid."},
-    [BRIDGE_LATE] = {"late_total", "Messages stored that came late, so that reads by event time ignore them."},
+    [BRIDGE_LATE] = {"late_total", "Messages stored that came after their event time was final."},
     [BRIDGE_REPEATS] = {"repeats_total", "Messages skipped because they repeat a stored reading."},
     [BRIDGE_RETAINED_SKIPPED] = {"retained_skipped_total", "Retained messages that were not known to be new."},
     [BRIDGE_PUBLISHED] = {"published_total", "Changes that the broker has accepted."},

@@ -13,7 +13,7 @@ struct put {
     json_t *labels;    /* NULL: none */
     uint64_t event_ns; /* 0: none */
     enum put_state state;
-    bool late;   /* it is stored, but reads by event time ignore it */
+    bool late;   /* it came after its event time was final */
     char *error; /* why it was refused */
 
     char idempotency_key[40];

@@ -33,10 +33,11 @@ void doctor_check_late(struct findings *out, const json_t *status)
         if (age_ms >= RECENT_MS)
             continue;
         findings_add(out, FINDING_WARNING, "late",
-                     "pool %s has had %lld late reading%s, which joins, windows and reads by event time ignore; the "
+                     "pool %s has had %lld late reading%s, which " LATE_EFFECT "; the "
                      "last came %lld s ago to %s, %.3f s after its event time",
                      member_text(pool, "pool"), count, plural(count), age_ms / 1000, member_text(pool, "key"),
                      (double)member_number(pool, "late_by_ms") / 1000);
-        findings_advise(out, "Check the sensor's clock. Otherwise " LATE_REMEDY ".");
+        findings_advise(out, "Check the sensor's clock. Otherwise " LATE_REMEDY
+                             ". To recompute their results, run `sluice lambda set NAME --from TIME --replace`.");
     }
 }

@@ -37,8 +37,7 @@ struct aggregate {
     char times[TIMES][CLI_TIME_BYTES]; /* empty: not given */
     bool gaps, increase, states, has_header;
     struct step_length length;
-    json_t *first; /* step, with its key */
-    size_t first_key_steps;
+    bool has_steps;
     json_int_t count, skipped; /* of all steps so far */
     json_int_t late, reset_count, glitch_count, unconfirmed_count;
     json_t *incomplete; /* the last key that was reported as such */
@@ -115,6 +114,8 @@ static error_t parse_aggregate(int key, char *arg, struct argp_state *state)
         self->key = arg;
         return 0;
     case ARGP_KEY_END:
+        if (self->clock == NULL)
+            self->clock = cli_clock(state, "event");
         for (size_t i = 0; i < TIMES; i++)
             if (self->time_texts[i] != NULL)
                 read_time(state, self->zone, self->time_texts[i], self->times[i]);
@@ -220,11 +221,7 @@ static bool show_step(void *arg, struct json_text name, const struct reading_val
     (void)name;
     if (step->kind != READING_OBJECT)
         return false;
-    if (self->first == NULL) {
-        self->first = tree_of(step->text);
-        json_object_set(self->first, "key", series->key);
-    }
-    self->first_key_steps += json_equal(series->key, json_object_get(self->first, "key")) != 0;
+    self->has_steps = true;
     if (self->common.json) {
         printf("%.*s,\"key\":%.*s}\n", (int)step->text.size - 1, step->text.data, (int)series->quoted_key.size,
                series->quoted_key.data);
@@ -306,33 +303,6 @@ static int fetch_page(struct aggregate *self, json_t **cursor)
     return code;
 }
 
-static uint64_t time_of(const json_t *object, const char *name)
-{
-    char scratch[CLI_NUMBER_BYTES];
-    return strtoull(cli_member(object, name, scratch), NULL, 10);
-}
-
-/* Was the first key's oldest reading committed within its steps, but taken before them? An import can cross the border
- * of two steps. */
-static bool looks_imported(const struct aggregate *self)
-{
-    if (self->first == NULL || (self->first_key_steps > 2 && !self->states))
-        return false;
-    const char *key = json_string_value(json_object_get(self->first, "key"));
-    struct cli_common quiet = self->common;
-    struct bytes path = {0};
-    json_auto_t *page = NULL;
-    quiet.divert = cli_ignore;
-    cli_key_path(&path, "/v1/history/", key != NULL ? key : "");
-    cli_query(&path, "clock", "object");
-    cli_query(&path, "limit", "1");
-    const int code = http_get_json(&quiet, cli_text(&path), key, &page);
-    bytes_free(&path);
-    const json_t *oldest = json_array_get(json_object_get(page, "versions"), 0);
-    const uint64_t start_ns = time_of(self->first, "start_ns");
-    return code == CLI_OK && time_of(oldest, "object_time_ns") < start_ns && time_of(oldest, "time_ns") >= start_ns;
-}
-
 int cli_aggregate(int argc, char **argv)
 {
     static const struct argp_option options[] = {
@@ -350,7 +320,7 @@ int cli_aggregate(int argc, char **argv)
          0},
         {"member", OPTION_MEMBER, "NAME", 0, "Use this member of JSON objects; a nested one is /outer/inner", 0},
         {"prefix", OPTION_PREFIX, "PREFIX", 0, "Aggregate each key under this prefix", 0},
-        {"clock", OPTION_CLOCK, "CLOCK", 0, "commit (the default) or event", 0},
+        {"clock", OPTION_CLOCK, "CLOCK", 0, "event (the default) or commit", 0},
         {"from", OPTION_FROM, "TIME", 0, "Start at this time", 0},
         {"to", OPTION_TO, "TIME", 0, "End at this time, inclusive", 0},
         {"origin", OPTION_ORIGIN, "TIME", 0, "A time at which a step starts (default: midnight, Monday, January 1)", 0},
@@ -368,7 +338,7 @@ int cli_aggregate(int argc, char **argv)
                "Values that are not numbers count as skipped, and empty steps are left out. The table rounds to 10 "
                "digits; --json prints one exact line for each step.\n"
                "Examples:\n"
-               "  sluice aggregate barn/north --member celsius --step 1h --clock event\n"
+               "  sluice aggregate barn/north --member celsius --step 1h\n"
                "  sluice aggregate --prefix meters/ --step 1mo --time-zone Europe/Berlin --increase\n"
                "  sluice aggregate plc/press --member state --states --shifts 06:00,14:00,22:00\n" CLI_TIME_DOC
                    CLI_EXIT_DOC};
@@ -386,12 +356,10 @@ int cli_aggregate(int argc, char **argv)
                      self.count > 0        ? ""
                      : self.member == NULL ? "; for JSON objects, give --member"
                                            : "; check the spelling of --member");
-    if (code == CLI_OK && self.first == NULL && self.late == 0 && self.states)
-        cli_complain(&self.common,
-                     "no states in this range; JSON objects need --member, and imported readings --clock event");
-    else if (code == CLI_OK && self.first == NULL && self.late == 0)
-        cli_complain(&self.common,
-                     "no readings in this range; imported ones need --clock event, by which late ones do not count");
+    if (code == CLI_OK && !self.has_steps && self.late == 0 && self.states)
+        cli_complain(&self.common, "no states in this range; JSON objects need --member");
+    else if (code == CLI_OK && !self.has_steps && self.late == 0)
+        cli_complain(&self.common, "no readings in this range");
     if (self.reset_count + self.glitch_count > 0)
         cli_complain(&self.common, "found %lld reset%s to 0 and %lld glitch%s, whose steps --json shows%s",
                      self.reset_count, self.reset_count == 1 ? "" : "s", self.glitch_count,
@@ -400,10 +368,6 @@ int cli_aggregate(int argc, char **argv)
     if (self.unconfirmed_count > 0)
         cli_complain(&self.common, "a key's last reading may be a glitch, so its step's increase can change with the "
                                    "next reading; --json marks that step as unconfirmed");
-    if (code == CLI_OK && self.clock == NULL && looks_imported(&self))
-        cli_complain(&self.common,
-                     "these steps show when the readings were stored; for when they were taken, give --clock event");
-    json_decref(self.first);
     json_decref(cursor);
     json_decref(self.incomplete);
     return code;

@@ -427,7 +427,7 @@ int cli_history(int argc, char **argv)
         .args_doc = "KEY\nPREFIX/",
         .doc =
             "Lists the versions of an object, or of all objects under a prefix, oldest first, including deletes.\v"
-            "A prefix is always listed in commit order, with late versions.\n"
+            "A prefix is always listed in commit order.\n"
             "Examples:\n"
             "  sluice history farm/cow2716/photo\n"
             "  sluice history farm/cow2716/photo --from -1h --desc --limit 10\n"

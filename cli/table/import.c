@@ -53,7 +53,7 @@ static const struct argp_option options[] = {
     {"skip-invalid", OPTION_SKIP_INVALID, NULL, 0, "Leave out invalid rows, instead of refusing the file", 4},
     {"replace", OPTION_REPLACE, NULL, 0, "Rows supersede their key's other readings of the same event time", 4},
     {"backfill", OPTION_BACKFILL, NULL, 0,
-     "Store times that the pool's lateness does not allow. This changes final results, and needs the admin role", 4},
+     "With --replace: also replace readings that are older than the pool's lateness. It needs the admin role", 4},
     {"evict", OPTION_STORE_REMOVED, NULL, 0,
      "Store all rows, also those that retention has removed before, even if they push newer readings out", 4},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "Print the records, and store nothing", 4},
@@ -190,7 +190,7 @@ static int send_body(struct import *self, struct bytes *body)
     self->conflicts += count_of(counts, "conflicts");
     cli_merge_outdated(&self->outdated, counts);
     if (answer.status == 422 && strstr(cli_text(&answer.body), "backfill") != NULL)
-        cli_complain(&self->common, "to import history into a pool with a lateness, give --backfill");
+        cli_complain(&self->common, "to replace readings that are older than the pool's lateness, give --backfill");
     if (answer.status == 422 && strstr(cli_text(&answer.body), "option evict") != NULL)
         cli_complain(&self->common,
                      "sluice pool set raises a limit; --evict stores the rows at the cost of newer ones");

@@ -57,9 +57,7 @@ static bool start_round(struct bulk *self)
         bulk__omit_refused(self);
     const bool pending = needs_round(self);
     self->interrupted = false;
-    if (pending && take(&self->must_find_late))
-        bulk__each_key(self, bulk__find_late);
-    else if (pending && take(&self->must_compare))
+    if (pending && take(&self->must_compare))
         bulk__compare(self);
     else if (pending && take(&self->must_plan))
         bulk__each_key(self, bulk__plan);

@@ -87,11 +87,9 @@ struct bulk_key {
     bool has_planned, has_covered; /* its room and its coverage, once */
     struct bulk_plan plan;
     /* For refusals.c. */
-    bool is_suspect;                          /* it was in a refused command, so its next record goes alone */
-    const struct bulk_record *refused_from;   /* this record and the later ones are to be left out; NULL: none */
-    uint64_t refused_until;                   /* so are those up to this event time */
-    uint64_t late_until, timely_from, probed; /* the event times of a search for late records; late_until 0: none */
-    const struct bulk_key *late_with;         /* the key whose search covers this one */
+    bool is_suspect;                        /* it was in a refused command, so its next record goes alone */
+    const struct bulk_record *refused_from; /* this record and the later ones are to be left out; NULL: none */
+    uint64_t refused_until;                 /* so are those up to this event time */
 };
 
 /* The records of one shard. */
@@ -101,7 +99,6 @@ struct bulk_lane {
     uint32_t refusals; /* earlier rounds that ended for lack of space */
     bool refused;      /* so does this one */
     bool is_volatile;
-    uint32_t late_rounds; /* that ended at a late record */
     struct bulk_record *unsent;
     struct bulk_restatements *restatements; /* not sent yet, or NULL */
     size_t cost_in_flight, bytes_in_flight;
@@ -134,7 +131,7 @@ struct bulk {
     uint64_t batches;                                       /* commands built so far */
     uint64_t done_before;                                   /* records that were done when this round began */
     bool interrupted;                                       /* this round sends no more */
-    bool must_omit, must_find_late;                         /* see refusals.c */
+    bool must_omit;                                         /* see refusals.c */
     bool must_compare, must_plan, must_restate, must_count; /* rounds that are due, in this order */
     bool must_flush, restates_singly;                       /* see restatements.c */
     bool has_compared, has_count_limit;
@@ -171,8 +168,6 @@ bool bulk__can_skip(const struct bulk_key *key, enum sluice_status status);
 void bulk__note_refused(struct bulk_record *first, bool for_age, const char *why);
 /* Between two rounds. */
 void bulk__omit_refused(struct bulk *self);
-/* For bulk__each_key. */
-bool bulk__find_late(struct bulk_key *key);
 
 /* records.c. Needs the cluster map. */
 void bulk__group(struct bulk *self);

@@ -4,7 +4,9 @@
 
 #include "api/sluice_bulk.h"
 
-#define BULK_LATE_TEXT "the timestamp is older than the pool's lateness allows"
+#define BULK_LATE_TEXT                                                                                                 \
+    "the event time is older than the pool's lateness allows; to replace such a reading, an admin must give the "      \
+    "option backfill"
 
 struct bulk_refusals {
     uint64_t count; /* they are among the skipped records */

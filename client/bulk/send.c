@@ -5,6 +5,7 @@
 
 #include "client/bulk/bulk__.h"
 #include "core/base/panic.h"
+#include "protocol/event_time/late.h"
 
 #define BATCH_BYTES  (64U << 10)
 #define WINDOW       1024U /* records in flight to one shard */
@@ -102,6 +103,8 @@ static bool fill_batch(struct bulk *self, struct bulk_lane *lane)
     struct bulk_record *first = lane->unsent;
     const uint64_t follows = lane->cost_in_flight == 0 ? 0 : self->task.client->sequence + 1 - lane->sequence;
     const enum bulk_room room = lane->refusals == 0 ? BULK_ROOM_FREE : self->evicts ? BULK_ROOM_ANY : BULK_ROOM_OLDER;
+    const struct map *map = self->task.client->map;
+    const bool backfill = self->request.backfill || (!self->replaces && map != NULL && map->level < COUNTS_LATE_LEVEL);
     self->batches++;
     self->labels.size = 0;
     first->sent_count = first->sent_bytes = first->sent_cost = 0;
@@ -115,7 +118,7 @@ static bool fill_batch(struct bulk *self, struct bulk_lane *lane)
             bulk_condition_pack((struct bulk_condition){.follows = MIN(follows, BULK_FOLLOWS_MAX),
                                                         .ceiling = ceiling != 0 ? bulk_ceiling(ceiling) : 0,
                                                         .ties = record->ties,
-                                                        .backfill = self->request.backfill,
+                                                        .backfill = backfill,
                                                         .guarded = record->guarded,
                                                         .room = record->guarded ? room : BULK_ROOM_FREE});
         if (!(record->backdated ? mark_backdated(self, record, put) : drop_marks(self, record, put)))
@@ -181,16 +184,13 @@ static void note_no_room(struct bulk *self, struct bulk_record *first, const str
         (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE, why);
 }
 
-static void note_late(struct bulk *self, const struct bulk_record *record)
+/* A leader refuses other late records only until it has learnt of COUNTS_LATE_LEVEL, so those are sent again. */
+static void note_late(struct bulk *self, struct bulk_record *first, const struct bulk_record *record)
 {
-    if (self->refusals == NULL) {
-        (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE,
-                         "the event time is older than the pool's lateness allows; the option backfill stores it all "
-                         "the same, and changes results that were final");
-        return;
-    }
-    record->key->late_until = MAX(record->key->late_until, record->time);
-    self->must_find_late = true;
+    if (self->replaces && self->refusals != NULL)
+        bulk__note_refused(first, true, BULK_LATE_TEXT);
+    else if (self->replaces)
+        (void)bulk__fail(self, record, SLUICE_UNPROCESSABLE, BULK_LATE_TEXT);
 }
 
 static void note_refusal(struct bulk *self, struct bulk_record *first, const struct sluice_answer *answer)
@@ -209,7 +209,7 @@ static void note_refusal(struct bulk *self, struct bulk_record *first, const str
     else if (answer->status == BULK_NO_ROOM)
         note_no_room(self, first, record, answer->detail);
     else if (answer->status == BULK_LATE)
-        note_late(self, record);
+        note_late(self, first, record);
     else if (bulk__can_skip(first->key, answer->status))
         bulk__note_refused(first, false, answer->detail);
     else if (answer->status != BULK_OUT_OF_TURN && answer->status != SLUICE_BUSY)
@@ -270,7 +270,6 @@ void bulk__send(struct bulk *self)
         self->lanes[i] = (struct bulk_lane){.bulk = self,
                                             .shard = self->lanes[i].shard,
                                             .is_volatile = self->lanes[i].is_volatile,
-                                            .late_rounds = self->lanes[i].late_rounds,
                                             .refusals = self->lanes[i].refusals + self->lanes[i].refused};
     for (size_t i = self->request.record_count; i-- > 0;) {
         struct bulk_record *record = &self->records[i];

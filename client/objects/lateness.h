@@ -1,4 +1,4 @@
-/* Predicts which writes a pool's lateness refuses. */
+/* Predicts which writes exceed their pool's lateness. */
 #ifndef CLIENT_OBJECTS_LATENESS_H
 #define CLIENT_OBJECTS_LATENESS_H
 

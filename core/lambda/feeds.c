@@ -81,15 +81,10 @@ static bool offer_timer(struct lambda_feed *feed, const struct version *version,
 static inline bool offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,
                          bool superseded)
 {
-    const bool internal = wire_key_internal(version->key, version->key_size);
-    if (internal && lambda__schedule_watches(feed, version))
+    if (wire_key_internal(version->key, version->key_size) && lambda__schedule_watches(feed, version))
         return offer_timer(feed, version, origin);
-    const enum lambda__offered offered = lambda__feed_offer(
-        feed, &(struct lambda__offer){.version = version, .origin = origin, .superseded = superseded});
-    if ((version->flags & (VERSION_DELAYED | VERSION_TOMBSTONE)) == VERSION_LATE && offered == LAMBDA__ENTERED &&
-        !internal)
-        lambda__windows_count_late(lambda__feed_receiver(feed, version), version);
-    return offered != LAMBDA__NO_ROOM;
+    const struct lambda__offer offered = {.version = version, .origin = origin, .superseded = superseded};
+    return lambda__feed_offer(feed, &offered) != LAMBDA__NO_ROOM;
 }
 
 __attribute__((noinline)) static bool offer_bare(struct lambda_feed *feed, const struct version *version,

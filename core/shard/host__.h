@@ -149,7 +149,7 @@ struct replica {
     struct orphans orphans;
     uint64_t clock_said_ns; /* leader: its log accounts for the timeline's gaps up to this time */
     bool event_time_seen;   /* leader: a queued write has an event time */
-    bool order_said;        /* leader: its log tracks the order of event times, or is about to */
+    uint8_t order_said;     /* leader: the enum machine_order that its log has, or is about to have */
     struct host__surveyed surveyed;
     uint64_t scrub_flushed; /* what it had applied when the scrub last flushed the store; 0: unknown */
     struct shrink shrink;

@@ -258,7 +258,7 @@ groups:
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: The pool {{ $labels.pool }} gets late readings, which joins and reads by event time ignore.
+          summary: The pool {{ $labels.pool }} gets late readings, which joins and windows may have missed.
           description: >-
-            `sluice doctor` names a key. Raise the pool's lateness, list the writer in the pool's sources, raise the
-            bridge's --delay, or import old readings with --backfill.
+            `sluice doctor` names a key. Raise the pool's lateness, list the writer in the pool's sources, or raise
+            the bridge's --delay. Then recompute the results of joins and windows.

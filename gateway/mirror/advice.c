@@ -10,6 +10,7 @@
 #include "core/base/log/log.h"
 #include "gateway/mirror/mirror__.h"
 #include "protocol/event_time/backdated.h"
+#include "protocol/event_time/late.h"
 
 #define WARN_EVERY_NS (60 * NS_PER_S)
 
@@ -117,7 +118,7 @@ static void warn_of_outdated(const struct map_mirror *end, const json_t *list)
 static void warn_of_late(const struct map_mirror *end, uint64_t count)
 {
     LOG_WARN("mirror",
-             "the mirror %s has delivered %llu late reading%s, which joins and windows ignore; raise the lateness of "
+             "the mirror %s has delivered %llu late reading%s, which " LATE_EFFECT "; raise the lateness of "
              "the pool, or add mirror:%.*s to its sources",
              end->name, (unsigned long long)count, count == 1 ? "" : "s", (int)strlen(end->prefix) - 1, end->prefix);
 }

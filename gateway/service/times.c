@@ -122,8 +122,8 @@ void times_warn_if_late(struct service_call *call, const struct sluice_answer *a
         (void)snprintf(which, sizeof(which), "%zu of %zu writes came late: the first one's", count,
                        answer->object_count);
     (void)snprintf(text, sizeof(text),
-                   "%s event time is %.3f s old, which the pool's lateness does not allow; a late version is stored, "
-                   "but reads by event time and windows ignore it; " LATE_REMEDY,
+                   "%s event time is %.3f s old, and was final already; it counts, but " LATE_EFFECT
+                   " it; " LATE_REMEDY,
                    which, (double)lag_ns / 1e9);
     add_warning(call, text);
 }
@@ -136,8 +136,10 @@ void times_warn_if_left_out(struct service_call *call, const struct sluice_answe
         count += answer->objects[i].version;
     if (count == 0)
         return;
-    (void)snprintf(text, sizeof(text), "the aggregate leaves out %llu late reading%s; " LATE_REMEDY, count,
-                   count == 1 ? "" : "s");
+    (void)snprintf(
+        text, sizeof(text),
+        "the aggregate leaves out %llu late reading%s from before 0.8.0; import them again to make them count", count,
+        count == 1 ? "" : "s");
     add_warning(call, text);
 }
 

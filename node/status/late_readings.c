@@ -72,7 +72,7 @@ void late_readings_write(struct late_readings *self, struct prometheus *page)
     const uint64_t now_ns = clock_monotonic_ns();
     const struct late_pool *end = self->pools + self->count;
     prometheus_begin(page, "sluiced_pool_late_readings_total",
-                     "Readings that reads by event time ignore because they came late, counted by the leader.");
+                     "Readings that came after their event time was final, counted by the leader.");
     for (const struct late_pool *pool = self->pools; pool < end; pool++)
         prometheus_real(page, PROMETHEUS_LABELS({"pool", .text = pool->prefix}), (double)pool->readings);
     prometheus_begin(page, "sluiced_pool_late_age_seconds", "Time since the last of them.");

@@ -81,7 +81,7 @@ _Static_assert(sizeof(struct run_origin) == 32, "frozen layout");
 /* The *marks* are the high bits of cycle_hops, which later stages inherit. See precedence.h. */
 /* The event may be older than that of a key's current result. At level 6, only a background backfill sets it. */
 #define RUN_ORIGIN_BACKGROUND 0x80000000u
-#define RUN_ORIGIN_AMENDS     0x40000000u /* the results are never late */
+#define RUN_ORIGIN_AMENDS     0x40000000u /* it came after its event time was final */
 #define RUN_ORIGIN_REPLACES   0x20000000u /* they supersede the earlier result with their event time */
 #define RUN_ORIGIN_RECOMPUTES 0x10000000u /* they come from a backfill that replaces; see replace.h */
 /* As RUN_ORIGIN_BACKGROUND, but only for results that do not build on earlier runs, and without a backfill's range. */

@@ -35,7 +35,7 @@ const struct pool_option pool_options[] = {
      "Delete the oldest objects while the pool holds more than this, such as 500MB or 20GiB"},
     {NULL, "lateness", POOL_DURATION, POOL_RESET | POOL_OWN | POOL_ALWAYS | POOL_SECONDS, AT(lateness_ns),
      .flag = "lateness", "DURATION", POOL_EVENT_TIME,
-     "How far an event time may lag before the version is marked late, such as 2s; a number alone is seconds"},
+     "How long joins and windows wait for a reading, such as 2s; a number alone is seconds"},
     {NULL, "deltas", POOL_DELTAS, .traits = POOL_RESET},
     {NULL, "selector", POOL_SELECTOR, POOL_PLACEMENT, MAP_LEVEL_LABELS,
      .flag = "selector", "SELECTOR", POOL_STORAGE,

@@ -222,7 +222,7 @@ class Client:
         name columns, as in "barn/{sensor}". Its index or `time_column` has the event times, and the other columns of a
         row become a JSON object, unless `value_column` names the one to store as a bare value. A row with only the
         column `value` stays bare in a key that has bare values.
-        `backfill` overrides the pool's lateness, which changes final results.
+        With `replace`, `backfill` allows rows that are older than the pool's lateness.
 
         With `replace`, records supersede their key's other readings of the same event time.
         Old records never replace a key's current value. Only with `evict` may they make retention remove newer readings."""
@@ -328,7 +328,7 @@ class Client:
                 labels: _labels.Filter | None = None) -> History:
         """The versions of a key, or of all keys below a prefix, from start to end inclusive, with deletions.
 
-        A prefix comes in commit order, with late versions, whichever clock selects them.
+        A prefix comes in commit order, whichever clock selects them.
         The result is an iterator, and an Arrow stream for DuckDB, Polars and PyArrow."""
         is_part = values and any(each is not None for each in (start, end, limit, labels))
         return History(lambda: self._history(key, start, end, prefix, clock, descending, limit, values, labels),
@@ -401,7 +401,7 @@ class Client:
         self._watches.add(watch)
         return watch
 
-    def tensor(self, key: str, *, clock: Clock = "commit", at: Time | None = None, dtype: Any = None,
+    def tensor(self, key: str, *, clock: Clock = "event", at: Time | None = None, dtype: Any = None,
                shape: Sequence[int] | None = None, decode: Callable[[Object], Any] | None = None,
                cache_bytes: int = _tensor.CACHE_BYTES) -> _tensor.Tensor:
         """The key's history as an array whose first axis is time. Raw values need `dtype`, other formats `decode`."""

@@ -213,18 +213,7 @@ class Resampler:
             except Unsuited:
                 known = self._in_python(cut, resets)
             self._known[resets] = known
-            self._warn_if_imported(known)
         return known
-
-    def _warn_if_imported(self, summary: _Summary) -> None:
-        """The oldest reading was then taken before the steps in which it was committed. An import can cross the border of two."""
-        timeline = self._tensor._timeline
-        if timeline.clock != "commit" or not timeline.source.remote or not 0 < len(summary.starts) <= 2:
-            return
-        with contextlib.suppress(_errors.Error):
-            oldest = next(timeline.source.history(timeline.key, "event", None, None, limit=1), None)
-            if oldest is not None and oldest.object_time_ns < summary.starts[0] <= oldest.time_ns:
-                _errors.warn(f'{timeline.key}: these steps show when the readings were stored; for when they were taken, give the tensor clock="event"')
 
 
 def _summarize(starts: Any, times: Any, values: Any) -> Any:

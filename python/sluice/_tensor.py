@@ -34,7 +34,7 @@ ITERATION_ROWS = 16384  # of numbers that are read at once
 PAGE_ROWS = 4096  # of other values, whose metadata an iteration holds at a time
 
 
-def create(source: Source, key: str, *, clock: str = "commit", at: _time.Time | None = None, dtype: Any = None,
+def create(source: Source, key: str, *, clock: str = "event", at: _time.Time | None = None, dtype: Any = None,
            shape: Sequence[int] | None = None, decode: Callable[[Object], Any] | None = None,
            cache_bytes: int = CACHE_BYTES) -> Tensor:
     if decode is not None and shape is not None:

@@ -146,7 +146,7 @@ class Context(Protocol):
     def clip(self, key: str, start: Time | None = None, end: Time | None = None) -> bytes:
         """The key's video between two event times, as an MP4 file."""
 
-    def tensor(self, key: str, *, clock: Clock = "commit", at: Time | None = None, dtype: Any = None, shape: Sequence[int] | None = None,
+    def tensor(self, key: str, *, clock: Clock = "event", at: Time | None = None, dtype: Any = None, shape: Sequence[int] | None = None,
                decode: Callable[[sluice.Object], Any] | None = None, cache_bytes: int = ...) -> sluice.Tensor:
         """The key's history as an array whose first axis is time."""
 

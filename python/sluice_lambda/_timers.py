@@ -94,7 +94,7 @@ class Window:
         return to_datetime(self.end_ns)
 
     def versions(self, *, values: bool = True) -> Iterator[Any]:
-        """The window's versions in order of event time, without deletions and late versions."""
+        """The window's versions in order of event time, without deletions."""
         found = self._context.range(self.key, self.start_ns, self.end_ns - 1, clock="event", values=values)
         return (each for each in found if not each.deleted)
 

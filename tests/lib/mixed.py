@@ -23,6 +23,13 @@ def upgrade(cluster, stop=signal.SIGTERM):
     cluster.wait_ready(60)
 
 
+def held(cluster):
+    """Keeps a cluster of today's programs at the last release's level, where shards hide late readings, until `upgrade`."""
+    for node in cluster.nodes.values():
+        node.command[0] = str(BUILD / "held" / "sluiced")
+    return cluster
+
+
 class Mixed(Cluster):
     """Starts with the nodes of one build folder and the gateway of another. Only the last release works beside today's programs."""
 

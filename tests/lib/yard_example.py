@@ -13,7 +13,7 @@ def check(client, run):
     called = run("python3", "simulate.py")
     wait_for(lambda: len([*client.history(prefix="yard/verdicts/")]) >= 17, 60, "a frame has no verdict")
 
-    readings = [each for each in client.history("yard/sensors/gate") if not each.late]  # a busy machine can delay one
+    readings = [*client.history("yard/sensors/gate")]
     assert readings
     for camera, moved in MOVED.items():
         frames, tracks, verdicts = ([*client.history(f"yard/{kind}/{camera}")] for kind in ("cams", "tracks", "verdicts"))
@@ -21,8 +21,11 @@ def check(client, run):
         events = client.request("GET", f"/v1/detections/yard/tracks/{camera}")["events"]
         assert {each["label"] for each in events} == ({"warm"} if camera in ("north", "east") else set())
         for frame, pixels, verdict in zip(frames, moved, verdicts, strict=True):
-            gate = ["unknown", *(each.decode() for each in readings if each.object_time_ns <= frame.object_time_ns)][-1]
-            assert verdict.decode() == {"gate": gate, "alarm": pixels > 0 and gate != "open"}
+            earlier = [each for each in readings if each.object_time_ns <= frame.object_time_ns]
+            # A busy machine can delay a reading beyond the lateness, and the join may then have run without it.
+            punctual = max((n for n, each in enumerate(earlier, 1) if each.time_ns - each.object_time_ns <= 2 * 10**9), default=0)
+            gates = ["unknown", *(each.decode() for each in earlier)][punctual:]
+            assert verdict.decode() in [{"gate": gate, "alarm": pixels > 0 and gate != "open"} for gate in gates]
             assert verdict.object_time_ns == frame.object_time_ns
 
     last = client.get("yard/verdicts/north").decode()

@@ -193,6 +193,7 @@ struct sim_operation {
     bool seen;            /* version says what was there */
     bool deleted;
     bool provisional; /* acknowledged before it was on disk: see delivered.c */
+    bool on_time;     /* its first response did not say that it was late */
     bool repeated;    /* under the same idempotency key */
 };
 

@@ -12,7 +12,7 @@ static struct {
     uint64_t old_nodes; /* a mask of those that have logged as old leaders */
 } run;
 
-static uint32_t first_level(void)
+uint32_t sim_founded_level(void)
 {
     const uint64_t share = sim.seed % 13;
     /* A volatile run's first map names the processes, so only a lower level makes them register their addresses. */
@@ -21,7 +21,7 @@ static uint32_t first_level(void)
 
 void sim_upgrade_found(struct map *map)
 {
-    map->level = first_level();
+    map->level = sim_founded_level();
     run.old_until_ns = map->level == 1 ? sim.now + OLD_LEADERS_NS : 0;
     run.old_nodes = 0;
     for (size_t i = 0; i < map->node_count; i++)
@@ -43,7 +43,7 @@ static void lead_as_old_release(struct replica *replica)
              .operation = {.kind = WIRE_PUT, .key_size = sizeof(old.key), .size = sizeof(old) - sizeof(old.command)},
              .key = "timeline"};
     if (replica->leading && !replica->order_said && replica__takes_writes(replica))
-        replica->order_said = replica__queue_own(replica, &old, sizeof(old), ENTRY_COMMAND);
+        replica->order_said = replica__queue_own(replica, &old, sizeof(old), ENTRY_COMMAND) ? ORDER_TRACKED : 0;
 }
 
 void sim_upgrade_round(struct sim_node *node)
@@ -57,5 +57,5 @@ void sim_upgrade_round(struct sim_node *node)
         if (replica->machine != nullptr && is_old)
             lead_as_old_release(replica);
         else if (replica->machine != nullptr)
-            replica->order_said = machine_tracks_order(replica->machine);
+            replica->order_said = machine_order(replica->machine);
 }

@@ -23,7 +23,7 @@ void late_log_flush(struct late_log *self, const char *component, bool ending)
     if (self->unreported == 0 || (!ending && clock_monotonic_ns() < self->due_ns))
         return;
     LOG_WARN(component,
-             "stored %" PRIu64 " late reading%s, which joins, windows and reads by event time ignore; the last was %s, "
+             "stored %" PRIu64 " late reading%s, which " LATE_EFFECT "; the last was %s, "
              "%.3f s after its event time; " LATE_REMEDY,
              self->unreported, self->unreported == 1 ? "" : "s", self->key, (double)self->late_by_ns / NS_PER_S);
     self->unreported = 0;

@@ -60,10 +60,7 @@ bool outdated_note(struct outdated *self, const struct map *map, const char *key
             if (bytes_append(&self->readers, &added, sizeof(added)) != SLUICE_OK)
                 return false;
         }
-        const struct map_pool *pool = map_pool_of(map, key, size);
-        const uint64_t lateness = pool != NULL ? map_key_timing(pool, key, size).lateness_ns : 0;
         struct reader *reader = find_reader(self, each->name);
-        self->lateness_ns = MAX(self->lateness_ns, lateness != 0 ? lateness : UINT64_MAX);
         impact_extend(&reader->events, is_event ? range : (struct withdrawn_range){0});
         impact_extend(&reader->joined, is_joined ? range : (struct withdrawn_range){0});
     }
@@ -145,7 +142,6 @@ static json_t *list_for(const struct outdated *self, const struct map *map, enum
     struct impact *walk = self->readers.size > 0 && map != NULL ? impact_create(map, clock_realtime_ns()) : NULL;
     if (walk == NULL)
         return NULL;
-    walk->lateness_ns = self->lateness_ns;
     walk->is_late = cause == OUTDATED_BY_LATE_IMPORT;
     for (struct impact_stage *each = walk->stages; each < walk->stages + walk->count; each++) {
         const struct reader *reader = find_reader(self, each->lambda->name);

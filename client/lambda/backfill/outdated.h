@@ -7,14 +7,13 @@
 
 enum outdated_cause {
     OUTDATED_BY_IMPORT,      /* within the lateness of the readings' pool, if it has one */
-    OUTDATED_BY_LATE_IMPORT, /* results of the rows beyond that lateness are never late */
+    OUTDATED_BY_LATE_IMPORT, /* beyond that lateness */
     OUTDATED_BY_CORRECTION,
 };
 
 /* The lambdas that read the changed keys. All zero at first; free `readers`. */
 struct outdated {
     struct bytes readers;
-    uint64_t lateness_ns; /* the largest of those keys; UINT64_MAX if one has none */
 };
 
 /* False: no memory. */

@@ -47,6 +47,20 @@ void lambda__member_select(struct sluice_context *context, uint32_t member)
         move_cut(context, &context->batch->members[index]);
 }
 
+void lambda__members_date(struct sluice_context *context)
+{
+    const uint32_t count = MAX(context->event_count, 1);
+    for (struct lambda__effect *effect = context->outbox.first; effect != NULL; effect = effect->next) {
+        const uint32_t member = effect->member >= 1 && effect->member <= count ? effect->member : count;
+        const struct sluice_lambda_object *event = &event_at(context, member - 1)->object;
+        if (effect->purpose != LAMBDA__EFFECT || effect->remove || (effect->flags & WIRE_OBJECT_TIME) != 0 ||
+            event->object_time_ns == event->time_ns || event->object_time_ns == 0)
+            continue;
+        effect->flags |= WIRE_OBJECT_TIME;
+        effect->object_time = event->object_time_ns;
+    }
+}
+
 static bool same_event(const struct sluice_lambda_object *a, const struct sluice_lambda_object *b)
 {
     return a->time_ns == b->time_ns && a->version == b->version && b->key != NULL && strcmp(a->key, b->key) == 0;

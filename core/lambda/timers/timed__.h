@@ -105,8 +105,6 @@ bool lambda__timer_park(const struct lambda__event *event, struct json_t *note,
 /* --- windows.c, fan_in.c: the parts of lambda__timed_begin, for the registration at `index` -----------------------*/
 
 enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index, const struct run_origin *origin);
-/* For a late event that its feed takes. */
-void lambda__windows_count_late(const struct lambda *lambda, const struct version *version);
 enum lambda__begun lambda__window_close(struct sluice_context *context, const struct lambda__timer *timer);
 /* `timeout` is NULL for a change. */
 enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, const struct run_origin *origin,

@@ -78,20 +78,6 @@ static int require_lateness(struct sluice_context *context, uint64_t *out)
     return SLUICE_LAMBDA_INVALID;
 }
 
-/* Without this count, input with a wrong clock or unit would give no windows and no sign of the cause. */
-void lambda__windows_count_late(const struct lambda *lambda, const struct version *version)
-{
-    for (size_t i = 1; i < lambda->wanted_count; i++) {
-        const struct lambda__watch *watch = &lambda->wanted[i];
-        struct lambda__timed timed;
-        if (watch->kind == MAP_WATCH_TIMED && lambda__timed_parse(watch->text, &timed) == NULL &&
-            timed.kind == LAMBDA__WINDOW && pattern_match(watch[-1].pattern, version->key, version->key_size)) {
-            lambda__count(lambda->slot, "late_versions", 1);
-            return;
-        }
-    }
-}
-
 static uint64_t closing_time(const struct lambda__timer *timer, uint64_t lateness)
 {
     uint64_t end = timer->head.since + timer->timed.span;
@@ -202,6 +188,11 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
     uint64_t open = timer.timed.span / timer.timed.step + lateness / timer.timed.step + 8;
     const bool follows_sources = result == 0 && has_sources(context);
     const bool amends = !recomputes && (marks & RUN_ORIGIN_AMENDS) != 0;
+    /* A sensor that is behind may send the window's other readings just as late as this one. */
+    const bool is_behind = marks == RUN_ORIGIN_AMENDS && event->time_ns > event->object_time_ns;
+    const uint64_t margin = MIN(lateness, BACKFILL_WAIT_NS);
+    if (is_behind)
+        timer.head.origin.cycle_hops |= RUN_ORIGIN_DATED;
     for (uint64_t start = first; result == 0 && start <= last; start += timer.timed.step) {
         timer.head.since = start;
         timer.head.due = closing_time(&timer, lateness);
@@ -212,6 +203,8 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
             timer.head.due = event->time_ns + BACKFILL_WAIT_NS;
         else if (follows_sources)
             timer.head.due = closing_time(&timer, 0);
+        if (is_behind)
+            timer.head.due = MAX(timer.head.due, closing_time(&timer, event->time_ns - event->object_time_ns + margin));
         timer.head.slot = (uint32_t)(start / timer.timed.step % (open < SLOTS_MAX ? open : SLOTS_MAX) + 1);
         result = (recomputes ? lambda__timer_rearm : lambda__timer_arm)(context, &timer);
     }

@@ -18,6 +18,7 @@
 #include "core/lambda/run/values__.h"
 #include "core/lambda/timers/timed__.h"
 #include "core/lambda/workers/workers__.h"
+#include "protocol/event_time/late.h"
 
 /* What a process reads is freed after each request. What was read for its event, as in a replay, has to stay. */
 static bool call_process(struct lambda__process *process, struct sluice_context *context)
@@ -159,6 +160,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         (timed && !lambda__timed_end(context, event, timer)) ||
         (context->outbox.first != NULL && !lambda__values_seal(context)))
         return false;
+    if (event->lambda->options.cut != LAMBDA_CUT_ORIGIN && atomic_load(&host->delivery.level) >= COUNTS_LATE_LEVEL)
+        lambda__members_date(context);
     if (context->read_count > 0)
         lambda__effects_match_reads(context);
     lambda__evidence_open(context, event);

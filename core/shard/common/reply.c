@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "core/shard/common/common__.h"
+#include "core/shard/machine/machine_order.h"
 #include "core/shard/machine/machine_runs.h"
 #include "protocol/stored_type.h"
 
@@ -204,6 +205,8 @@ static enum sluice_status written_records(struct replica *self, const struct ent
         status = serve__append(out, self, &version, flags, false);
         if (status == SLUICE_OK && created(self, &version, outcome->replayed))
             ((struct wire_record *)(void *)(out->data + at))->flags |= WIRE_RECORD_CREATED;
+        if (status == SLUICE_OK && machine_came_late(self->machine, command, view.operation, &version))
+            ((struct wire_record *)(void *)(out->data + at))->flags |= WIRE_RECORD_LATE;
         version_release(&version);
         if (status != SLUICE_OK)
             return status;
@@ -238,7 +241,8 @@ static void send_made(struct replica *self, const struct host__pending *who, con
     size_t size = wire_record_bytes(made->key_size, type_size, 0);
     serve__record(self, made, type_size, 0, &reply.record);
     reply.record.flags =
-        (uint16_t)((reply.record.flags & ~WIRE_RECORD_VALUE) | (outcome->created ? WIRE_RECORD_CREATED : 0));
+        (uint16_t)((reply.record.flags & ~WIRE_RECORD_VALUE) | (outcome->created ? WIRE_RECORD_CREATED : 0) |
+                   (outcome->late > 0 ? WIRE_RECORD_LATE : 0));
     memcpy(reply.text, made->key, made->key_size);
     memcpy(reply.text + made->key_size, type, type_size);
     memset(reply.text + made->key_size + type_size, 0, sizeof(uint64_t));

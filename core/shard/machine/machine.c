@@ -7,6 +7,7 @@
 #include "core/shard/machine/machine_bulk.h"
 #include "core/shard/machine/machine_cursors.h"
 #include "core/shard/machine/machine_order.h"
+#include "core/shard/machine/machine_timing.h"
 #include "protocol/close_prefix.h"
 #include "protocol/event_time/progress.h"
 #include "protocol/lambda/backfill/precedence.h"
@@ -165,7 +166,7 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         }
         if ((operation->flags & WIRE_OBJECT_TIME) != 0 || latest.flags != 0) {
             made[count].flags |= machine__object_time_flags(self, &latest, entry, operation);
-            if ((wire_command_marks(command) & RUN_ORIGIN_AMENDS) != 0)
+            if (self->order == ORDER_COUNTS_LATE || (wire_command_marks(command) & RUN_ORIGIN_AMENDS) != 0)
                 made[count].flags &= ~VERSION_LATE;
             made[count].flags |= machine__ahead_flags(self, &latest, &made[count]);
             if (self->imports >= IMPORTS_BACKDATED)
@@ -261,14 +262,22 @@ static enum sluice_status apply_prefix(struct machine *self, const struct wire_c
     return status != SLUICE_OK ? status : closed_fact(self, facts);
 }
 
-static void note_if_late(struct machine_outcome *outcome, const struct version *made)
+static void note_late(const struct machine *self, const struct wire_command *command, const struct version *made,
+                      uint32_t count, struct machine_outcome *outcome)
 {
-    outcome->late += (made->flags & VERSION_LATE) != 0;
-    if ((made->flags & VERSION_DELAYED) != VERSION_LATE || outcome->late_key != NULL)
-        return;
-    outcome->late_key = made->key;
-    outcome->late_key_size = made->key_size;
-    outcome->late_by_ns = made->time > made->object_time ? made->time - made->object_time : 0;
+    const struct version *end = made + count;
+    struct wire_operation_view view;
+    size_t offset = 0;
+    for (uint32_t number = 0; made < end && wire_operation_next(command, &offset, &view); number++) {
+        if (made->operation != number)
+            continue;
+        if (machine_came_late(self, command, view.operation, made) && outcome->late++ == 0) {
+            outcome->late_key = made->key;
+            outcome->late_key_size = made->key_size;
+            outcome->late_by_ns = made->time > made->object_time ? made->time - made->object_time : 0;
+        }
+        made++;
+    }
 }
 
 static enum sluice_status apply_write(struct machine *self, const struct entry *entry,
@@ -317,8 +326,8 @@ static enum sluice_status apply_write(struct machine *self, const struct entry *
         if (outcome->status == SLUICE_OK) {
             outcome->version = *made_count == 1 ? (*made)[0].version : 0;
             machine__note_made(self, *made, *made_count, facts);
-            for (uint32_t i = 0; i < *made_count; i++)
-                note_if_late(outcome, &(*made)[i]);
+            if (machine_may_have_late(self))
+                note_late(self, command, *made, *made_count, outcome);
         }
     } else if (command->kind == WIRE_COMMAND_RESTORE) {
         *made = calloc(command->operation_count, sizeof(**made));

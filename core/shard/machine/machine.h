@@ -45,8 +45,8 @@ struct machine_outcome {
     const char *detail; /* static */
     /* The version that a single put or delete made just now, valid until the next entry is applied; else NULL. */
     const struct version *made;
-    uint32_t late; /* how many of the versions that the entry wrote are late */
-    /* The first of them that is not merely delayed, or NULL. Its key is borrowed from the entry. */
+    uint32_t late; /* how many of the versions that the entry wrote came late; see machine_came_late */
+    /* The first of them, or NULL. Its key is borrowed from the entry. */
     const char *late_key;
     uint32_t late_key_size;
     uint64_t late_by_ns; /* from its event time to its commit */

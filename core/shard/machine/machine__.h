@@ -97,7 +97,7 @@ _Static_assert(sizeof(struct clock_fact) == 16, "frozen layout");
 struct machine {
     struct clock_fact clock;
     bool tracks_ahead; /* the shard has that fact */
-    bool tracks_order; /* see machine_order.h */
+    uint8_t order;     /* enum machine_order */
     uint8_t imports;   /* enum machine_imports */
     struct versions_ahead ahead;
     struct idempotency_clock dedup;
@@ -203,6 +203,8 @@ bool machine__patch_holds(const struct wire_operation_view *view, const struct v
                           struct machine_outcome *outcome);
 
 /* machine_object_time.c */
+/* Does its writer say that it may be older than the lateness, as in an import of history? */
+bool machine__announces(const struct wire_operation *operation);
 /* The flags that an operation's version has for its object time, or for those of its key before. */
 uint32_t machine__object_time_flags(const struct machine *self, const struct version *latest, const struct entry *entry,
                                     const struct wire_operation *operation);

@@ -1,6 +1,7 @@
 #include "core/shard/machine/machine_bulk.h"
 
 #include "core/shard/machine/machine__.h"
+#include "core/shard/machine/machine_order.h"
 #include "core/shard/machine/machine_predict.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/corrections.h"
@@ -344,8 +345,9 @@ enum sluice_status machine__bulk_check(struct machine *self, const struct entry 
         return status;
     if (taken)
         return refuse(outcome, BULK_TIME_TAKEN, number);
-    /* A late version is not in the event-time index, so a retry would not find it. */
-    if (!condition.restates && machine_late_flag(self, entry, view->operation) != 0)
+    /* Only an admin may correct a final reading. Before ORDER_COUNTS_LATE, a retry would not find a late version. */
+    if (!condition.restates && machine_late_flag(self, entry, view->operation) != 0 &&
+        (self->order != ORDER_COUNTS_LATE || type_corrects(view->content_type, view->operation->content_type_size)))
         return refuse(outcome, BULK_LATE, number);
     status = condition.ceiling != 0 ? check_overtaken(self, view, &lacks_spare) : SLUICE_OK;
     if (lacks_spare)

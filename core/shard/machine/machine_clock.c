@@ -23,16 +23,25 @@ uint64_t machine_steps_noted(const struct machine *self)
     return self->clock.time;
 }
 
+static enum machine_order order_named(const struct wire_operation_view *view)
+{
+    if (view->operation->key_size != strlen(MACHINE_ORDER_KEY))
+        return ORDER_UNTRACKED;
+    return memcmp(view->key, MACHINE_COUNT_KEY, view->operation->key_size) == 0   ? ORDER_COUNTS_LATE
+           : memcmp(view->key, MACHINE_ORDER_KEY, view->operation->key_size) == 0 ? ORDER_TRACKED
+                                                                                  : ORDER_UNTRACKED;
+}
+
 void machine__clock_apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
                           struct facts *facts)
 {
     struct wire_operation_view view;
     size_t offset = 0;
     bool valid = wire_operation_next(command, &offset, &view);
-    if (valid && view.operation->key_size == strlen(MACHINE_ORDER_KEY) &&
-        memcmp(view.key, MACHINE_ORDER_KEY, view.operation->key_size) == 0) {
-        self->tracks_order = true;
-        facts__add(facts, &(char){ORDER_FACT}, 1, "\1", 1);
+    const enum machine_order order = valid ? order_named(&view) : ORDER_UNTRACKED;
+    if (order != ORDER_UNTRACKED) {
+        self->order = MAX(self->order, order);
+        facts__add(facts, &(char){ORDER_FACT}, 1, &self->order, sizeof(self->order));
     }
     if (valid && view.operation->if_version != 0)
         self->clock = (struct clock_fact){.time = entry->time, .skipped = view.operation->if_version};
@@ -51,7 +60,7 @@ bool machine__clock_load(struct machine *self, struct slice name, struct slice v
     else if (letter == AHEAD_FACT && value.size == sizeof(self->ahead))
         memcpy(&self->ahead, value.data, value.size);
     else if (letter == ORDER_FACT && value.size == 1)
-        self->tracks_order = true;
+        self->order = *(const uint8_t *)value.data;
     else
         *status = SLUICE_CORRUPT;
     return true;

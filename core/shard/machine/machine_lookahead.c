@@ -2,6 +2,7 @@
 
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_bulk.h"
+#include "core/shard/machine/machine_order.h"
 #include "core/versions/step.h"
 #include "protocol/close_prefix.h"
 #include "protocol/retained.h"
@@ -49,7 +50,7 @@ static void read_operation(const struct machine *self, const struct wire_command
         read_at(self->versions, key, replayed);
     if (command->kind == WIRE_COMMAND_RESTORE)
         read_version(self->versions, key, view->operation->if_version);
-    if ((view->operation->flags & WIRE_OBJECT_TIME) != 0 && self->tracks_order)
+    if ((view->operation->flags & WIRE_OBJECT_TIME) != 0 && self->order != ORDER_UNTRACKED)
         read_order(self->versions, key, wire_is_bulk(view->operation) ? view->operation->object_time : UINT64_MAX);
     if (wire_is_bulk(view->operation))
         machine__bulk_look_ahead(self, view);

@@ -100,13 +100,18 @@ uint64_t machine_written(const struct machine *self)
     return self->written;
 }
 
+bool machine__announces(const struct wire_operation *operation)
+{
+    return (wire_is_bulk(operation) && bulk_condition_of(operation).backfill) ||
+           ((operation->flags & WIRE_MIRRORED) != 0 && (operation->if_version & MIRRORED_ON_TIME) != 0);
+}
+
 uint32_t machine__object_time_flags(const struct machine *self, const struct version *latest, const struct entry *entry,
                                     const struct wire_operation *operation)
 {
     if ((operation->flags & WIRE_OBJECT_TIME) == 0)
         return latest->flags & VERSION_OBJECT_TIME;
-    if ((wire_is_bulk(operation) && bulk_condition_of(operation).backfill) ||
-        ((operation->flags & WIRE_MIRRORED) != 0 && (operation->if_version & MIRRORED_ON_TIME) != 0))
+    if (machine__announces(operation))
         return VERSION_OBJECT_TIME;
     const struct slice key = {operation + 1, operation->key_size};
     const uint64_t earliest = bound(innermost(self, key, false), entry->time);

@@ -1,6 +1,7 @@
 #include "core/shard/read/marks.h"
 
 #include "core/shard/machine/machine_bulk.h"
+#include "core/shard/machine/machine_order.h"
 #include "core/shard/machine/machine_timing.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/corrections.h"
@@ -40,6 +41,19 @@ static bool is_late_import(const struct replica *replica, const struct version *
                             version->object_time) < version->time;
 }
 
+static bool is_late_arrival(const struct replica *replica, const struct wire_command *command,
+                            const struct version *version)
+{
+    struct wire_operation_view view;
+    size_t offset = 0;
+    if (command->kind != WIRE_COMMAND_WRITE || !is_late_import(replica, version))
+        return false;
+    for (uint32_t number = 0; wire_operation_next(command, &offset, &view); number++)
+        if (number == version->operation)
+            return machine_came_late(replica->machine, command, view.operation, version);
+    return false;
+}
+
 static bool is_imported(const struct wire_command *command, const struct version *version)
 {
     return version->object_time >= BACKDATED_ABSOLUTE_NS && version->time > IMPORT_AGE_NS &&
@@ -71,9 +85,12 @@ enum sluice_status marks__origin(const struct replica *replica, const struct hos
         return SLUICE_OK;
     const bool is_result = wire_run_of(command) != NULL;
     const uint32_t old = version_is_backdated(version) ? RUN_ORIGIN_BACKGROUND : 0;
+    const bool came_late = is_late_arrival(replica, command, version);
     if (!is_result)
-        out->cycle_hops |= old | (is_late_import(replica, version) ? RUN_ORIGIN_AMENDS : 0);
-    if (!is_result && old == 0 && is_imported(command, version))
+        out->cycle_hops |= old;
+    if (came_late || (!is_result && is_late_import(replica, version)))
+        out->cycle_hops |= RUN_ORIGIN_AMENDS;
+    if (!is_result && old == 0 && !came_late && is_imported(command, version))
         out->cycle_hops |= RUN_ORIGIN_DATED;
     if (version->time <= backfill->to)
         out->cycle_hops = (out->cycle_hops & (RUN_ORIGIN_AMENDS | ~RUN_ORIGIN_MARKS)) | backfill->marks | old;

@@ -299,7 +299,7 @@ static void effect_following(struct replica *self)
     quota__follows(self);
     self->leave_ns = 0;
     self->clock_said_ns = 0;
-    self->order_said = false;
+    self->order_said = 0;
     if (self->leading) {
         self->leading = false;
         watch__end_all(self, SLUICE_NOT_LEADER, "another replica leads this shard now");

@@ -1,5 +1,5 @@
 /* When a leader proposes a WIRE_COMMAND_CLOCK (see machine_clock.c): before the first entry after a gap in the
- * timeline, and before the first write with an event time. */
+ * timeline, and before the first write with an event time at its cluster level. */
 #include <string.h>
 #include <sys/param.h>
 
@@ -19,7 +19,12 @@ void clock__leads(struct replica *self)
         return;
     if (machine_steps_noted(self->machine) > self->clock_said_ns)
         self->clock_said_ns = machine_steps_noted(self->machine);
-    self->order_said = self->order_said || machine_tracks_order(self->machine);
+    self->order_said = MAX(self->order_said, machine_order(self->machine));
+}
+
+static enum machine_order order_wanted(const struct replica *self)
+{
+    return self->host->level >= COUNTS_LATE_LEVEL ? ORDER_COUNTS_LATE : ORDER_TRACKED;
 }
 
 static bool queue_at(struct replica *self, uint32_t first, uint64_t skipped_ns)
@@ -30,8 +35,9 @@ static bool queue_at(struct replica *self, uint32_t first, uint64_t skipped_ns)
                       .key_size = sizeof(command.key),
                       .size = sizeof(command.operation) + sizeof(command.key),
                       .if_version = skipped_ns},
-        .key = MACHINE_ORDER_KEY,
     };
+    memcpy(command.key, order_wanted(self) == ORDER_COUNTS_LATE ? MACHINE_COUNT_KEY : MACHINE_ORDER_KEY,
+           sizeof(command.key));
     if (!replica__queue_own(self, &command, sizeof(command), ENTRY_COMMAND))
         return false;
     const struct host__queued last = self->queued[self->queued_count - 1];
@@ -56,7 +62,7 @@ void clock__before_proposing(struct replica *self, uint32_t first)
         return;
     hlc_merge(&host->clock, paxos_time_floor(&self->paxos));
     uint64_t now = host__turn_wall(host), gap_end = latest_gap_end(host, now), skipped = 0;
-    bool switches = self->event_time_seen && !self->order_said;
+    bool switches = self->event_time_seen && self->order_said < order_wanted(self);
     self->event_time_seen = false;
     if (gap_end > self->clock_said_ns) {
         struct timeline timeline;
@@ -69,7 +75,7 @@ void clock__before_proposing(struct replica *self, uint32_t first)
     if (skipped != 0 || switches) {
         if (!queue_at(self, first, skipped))
             return;
-        self->order_said = true;
+        self->order_said = MAX(self->order_said, order_wanted(self));
     }
     self->clock_said_ns = gap_end > self->clock_said_ns ? gap_end : self->clock_said_ns;
 }
@@ -85,7 +91,7 @@ void clock__note_write(struct replica *self, const struct wire_command *command)
 {
     struct wire_operation_view view;
     size_t offset = 0;
-    if (self->order_said || !machine_makes_versions(command))
+    if (self->order_said >= order_wanted(self) || !machine_makes_versions(command))
         return;
     while (!self->event_time_seen && wire_operation_next(command, &offset, &view))
         self->event_time_seen = needs_command(command, &view);

@@ -23,8 +23,7 @@ export function caption({ dense, samples, extremes, field }, chosen) {
 
 export function lateNote({ extremes }) {
   if (!extremes?.late) return '';
-  return ` The plot leaves out ${plural(extremes.late, 'late reading')}. Raise the pool's lateness, list the writer in the pool's sources, `
-    + "raise the bridge's --delay, or import old readings with --backfill.";
+  return ` The plot leaves out ${plural(extremes.late, 'late reading')} from before 0.8.0. Import them again to make them count.`;
 }
 
 function linesOf(lane, blocks, field, span) {

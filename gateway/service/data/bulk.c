@@ -280,9 +280,10 @@ static bool allow(struct bulk_stream *self, struct sluice_operation *put, struct
     const char *why = NULL;
     if (!service_allow_operation(call, put, call->service->options->value_bytes_max))
         return false;
-    if (self->options.backfill && auth_key(call->subject, AUTH_ADMIN, put->key, put->key_size, &why) != SLUICE_OK)
+    if (self->options.backfill && self->options.replace &&
+        auth_key(call->subject, AUTH_ADMIN, put->key, put->key_size, &why) != SLUICE_OK)
         return service_refuse(call, SLUICE_FORBIDDEN,
-                              "backfill changes final results, and needs the admin role for the key");
+                              "backfill with replace changes final readings, and needs the admin role for the key");
     if (!put->has_object_time)
         return true;
     /* Line protocol has its `precision` for old points, and its bare numbers are nanoseconds by definition. */
@@ -348,12 +349,17 @@ void bulk_stream_set_line(struct bulk_stream *self, uint64_t line)
     self->line = line;
 }
 
+static bool exceeds_lateness(const struct bulk_stream *self, const struct sluice_operation *put)
+{
+    return put->has_object_time &&
+           sluice__is_late(self->call->service->client, put->key, put->key_size, put->object_time_ns);
+}
+
 /* This spares the store the records that it would certainly refuse. */
 static bool is_timely(const struct bulk_stream *self, const struct sluice_operation *put)
 {
-    return self->options.refused == NULL || self->options.backfill || !put->has_object_time ||
-           !sluice__is_late(self->call->service->client, put->key, put->key_size, put->object_time_ns) ||
-           service_refuse(self->call, SLUICE_INVALID, BULK_LATE_TEXT);
+    return self->options.refused == NULL || !self->options.replace || self->options.backfill ||
+           !exceeds_lateness(self, put) || service_refuse(self->call, SLUICE_INVALID, BULK_LATE_TEXT);
 }
 
 /* Reports why the call has refused a record. False: the cause must fail the stream. */
@@ -385,6 +391,8 @@ bool bulk_stream_add(struct bulk_stream *self, struct sluice_operation *put, str
         close_chunk(self);
     if (!allowed || !(self->last_open || open_chunk(self)) || !append(self, put) || !note_readers(self, put))
         return bulk_stream_refuse(self, self->call->status, self->call->why);
+    /* An import of history is no late sensor: its response names the results that it outdates. */
+    self->options.backfill |= self->options.refused == NULL && !self->options.replace && exceeds_lateness(self, put);
     self->unrepeatable |= !put->has_object_time && self->options.idempotency_key == NULL;
     bulk_rate_add(&self->rate, self->call->service->client, put->key, put->key_size);
     self->last_time = put->object_time_ns;

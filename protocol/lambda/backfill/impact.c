@@ -78,7 +78,7 @@ static bool makes_late_results(const struct impact *self, const struct impact_st
         const json_t *entry = json_array_get(outputs, i);
         map_timings_each(self->map, json_string_value(entry), json_string_length(entry), note_lateness, &found);
     }
-    return found.least != 0 && (!self->is_late || found.least < self->lateness_ns) &&
+    return stage->imported.to != 0 && !replace_has_windows(stage->lambda) && found.least != 0 &&
            stage->imported.from + found.least < self->now;
 }
 
@@ -86,8 +86,9 @@ void impact_pass_on(struct impact *self, struct impact_stage *stage)
 {
     const struct map_lambda *lambda = stage->lambda;
     const bool has_windows = replace_has_windows(lambda);
-    if (stage->imported.to != 0 && (has_windows ? self->is_late : makes_late_results(self, stage, lambda->outputs)))
+    if (has_windows && self->is_late)
         impact_extend(&stage->own, stage->imported);
+    self->is_late |= makes_late_results(self, stage, lambda->outputs);
     struct withdrawn_range replaced = stage->followed;
     impact_extend(&replaced, stage->own);
     if (replaced.to != 0)
@@ -141,12 +142,12 @@ bool impact_may_hide_readers(const struct impact *self, const struct impact_stag
     json_auto_t *anywhere = json_pack("[s]", "");
     struct map_lambda assumed = *stage->lambda;
     assumed.outputs = assumed.permissions != NULL ? json_object_get(assumed.permissions, "write") : anywhere;
+    const bool changes_final = self->is_late || stage->own.to != 0 || makes_late_results(self, stage, assumed.outputs);
     for (const struct impact_stage *each = self->stages; each < self->stages + self->count; each++)
-        if ((self->is_late || stage->own.to != 0) && each != stage && stages_waits(each->lambda) && each->own.to == 0 &&
+        if (changes_final && each != stage && stages_waits(each->lambda) && each->own.to == 0 &&
             each->followed.to == 0 && stages_reaches(self->map, &assumed, each->lambda))
             return true;
-    return stage->imported.to != 0 && !replace_has_windows(stage->lambda) &&
-           makes_late_results(self, stage, assumed.outputs);
+    return false;
 }
 
 /* --- Outputs that were not known yet --- */

@@ -17,8 +17,7 @@ struct impact_stage {
 struct impact {
     const struct map *map;
     uint64_t now;
-    bool is_late;         /* the import goes beyond the lateness of the readings' pool */
-    uint64_t lateness_ns; /* the largest of those pools; UINT64_MAX if one has none */
+    bool is_late; /* the import, or a result of it so far, goes beyond the lateness of its pool */
     size_t count;
     struct impact_stage stages[STAGES_LAMBDAS_MAX]; /* earlier ones first */
 };

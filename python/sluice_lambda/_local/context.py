@@ -85,6 +85,7 @@ class Context:
         self._cut, self._reader = event.cut, event.cut.reader
         self._thread: int | None = threading.get_ident()
         self._final = False
+        self._selected = event.object
         self._relative_clock = event.cut.origin.object_time_ns < _conversions.WRONG_UNIT.stop
         self.state = State(self, state)
 
@@ -227,6 +228,8 @@ class Context:
         self._relative_clock |= bool(time and time < _conversions.WRONG_UNIT.start and time == event_time)
         if time is None and kind != "remove" and self._settings.options.get("cut") == "origin":
             time = self._cut.origin.object_time_ns
+        elif time is None and kind != "remove" and self._selected.object_time_ns != self._selected.time_ns:
+            time = self._selected.object_time_ns
         writes, size = self._run.writes, len(value or b"")
         if len(writes) == WRITES_MAX or size > RUN_BYTES_MAX:
             raise ValueError(f"{kind} {key}: a run makes at most 1,024 writes, and a value has at most 64 MiB")
@@ -277,6 +280,7 @@ class Context:
         last = self._event.object
         if key is not None and (cut_ns, key, version) not in [(each.time_ns, each.key, each.version) for each in (*self._event.earlier, last)]:
             return False
+        self._selected = next((each for each in self._event.earlier if (each.time_ns, each.key) == (cut_ns, key)), last)
         self._cut = self._event.cut.earlier(cut_ns) if self._event.earlier and cut_ns < last.time_ns else self._event.cut
         return True
 

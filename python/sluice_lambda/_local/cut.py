@@ -177,12 +177,16 @@ class Cut:
     passed: int = 0
     """Sources had passed this event time by the cut."""
     lagged_until: int = 0
-    """Of a join, which waits for the lambdas before it: it also sees the late results that they wrote by then."""
+    """Of a join, which waits for the lambdas before it: it also sees what they wrote by then for earlier origins."""
+
+    @property
+    def _known(self) -> int:
+        return max(self.until, self.lagged_until)
 
     def sees(self, facts: Facts) -> bool:
         if "sluice/withdraws" in facts.get("labels", ()):
             return False
-        if facts.get("late") and committed(facts) <= self.lagged_until:
+        if self.time < committed(facts) <= self.lagged_until and self.reader.origin(facts).time_ns <= self.time:
             return True
         return committed(facts) <= self.time or (committed(facts) <= self.until and self.reader.origin(facts).matches(self.origin))
 
@@ -208,14 +212,14 @@ class Cut:
     def event_history(self, key: str, start: int, end: int, *, descending: bool = False) -> Iterator[Facts]:
         if end and start > end:
             return iter(())
-        on_time = filter(self.sees, self.reader.history(key, start, end, by_event_time=True, descending=descending, known=self.until))
+        on_time = filter(self.sees, self.reader.history(key, start, end, by_event_time=True, descending=descending, known=self._known))
         delayed = sorted(self._delayed(key, start, end or _time.LATEST), key=_event_order, reverse=descending)
         return iter(heapq.merge(on_time, delayed, key=_event_order, reverse=descending))
 
     def _delayed(self, key: str, start: int, end: int) -> Iterator[Facts]:
-        """The results that are late only because their pipeline lagged. Lambdas see them, and clients do not."""
+        """The results that an earlier release has hidden from clients because their pipeline lagged. Lambdas see them."""
         lateness = self.reader.lateness(key)[0]
-        for each in filter(self.sees, self.reader.results(key, max(self.until, self.lagged_until))) if lateness else ():
+        for each in filter(self.sees, self.reader.results(key, self._known)) if lateness else ():
             if committed(each) < start + (0 if self.reader.has_sources(key) else lateness):
                 return
             if each.get("late") and start <= happened(each) <= end:
@@ -234,7 +238,7 @@ class Cut:
         return None
 
     def get(self, key: str, event_time: int = 0) -> Facts | None:
-        versions = self.reader.history(key, 0, event_time or self.until, by_event_time=bool(event_time), descending=True, known=self.until)
+        versions = self.reader.history(key, 0, event_time or self.until, by_event_time=bool(event_time), descending=True, known=self._known)
         found = next(filter(self.sees, versions), None) if event_time else self._current(key, versions)
         if event_time:
             self.reader.check(key, event_time=_text(event_time))

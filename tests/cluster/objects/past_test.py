@@ -27,7 +27,7 @@ POOLS = {
 }
 NDJSON = "application/x-ndjson"
 
-Version = collections.namedtuple("Version", "key number time object_time late value")  # value None: a tombstone
+Version = collections.namedtuple("Version", "key number time object_time value")  # value None: a tombstone
 
 
 class Gone(Exception):
@@ -84,13 +84,13 @@ class Witness:
         made = answer.json
         last = known[-1].number if known else 0
         assert made["version"] == last + 1 or (old is None and made["version"] > last), f"{made} follows {last}"
-        known.append(Version(key, made["version"], int(made["time_ns"]), int(made["object_time_ns"]), made.get("late", False), value))
+        known.append(Version(key, made["version"], int(made["time_ns"]), int(made["object_time_ns"]), value))
         self.times.append(known[-1].time)
 
     def shown(self, key, at, clock):
         """The version that a key shows at a time; None: none, or a tombstone."""
         if clock == "object":
-            found = max((each for each in self.versions[key] if each.object_time <= at and not each.late), key=lambda each: (each.object_time, each.number), default=None)
+            found = max((each for each in self.versions[key] if each.object_time <= at), key=lambda each: (each.object_time, each.number), default=None)
         else:
             found = next((each for each in reversed(self.versions[key]) if each.time <= at), None)
         return None if found is None or found.value is None else found
@@ -111,7 +111,7 @@ class Witness:
         came = None if answer.status == 404 else (answer.status, answer.headers["Sluice-Version"], answer.body)
         if came is None and self.may_be_forgotten(key, at):
             return
-        assert came == (wanted and (200, str(wanted.number), wanted.value)), f"{came and came[:2]} came for {wanted and wanted[:5]}"
+        assert came == (wanted and (200, str(wanted.number), wanted.value)), f"{came and came[:2]} came for {wanted and wanted[:4]}"
 
     def part(self, key, at, clock):
         wanted = self.shown(key, at, clock)

@@ -279,6 +279,8 @@ static void take_record(struct sim_operation *now, const struct wire_header *hea
     now->time = view.record->time;
     now->deleted = (view.record->flags & WIRE_RECORD_TOMBSTONE) != 0;
     now->seen = true;
+    now->on_time = header->status == SLUICE_OK && (header->flags & (WIRE_FLAG_REPLAYED | WIRE_FLAG_DELIVERED)) == 0 &&
+                   (view.record->flags & WIRE_RECORD_LATE) == 0;
     if (now->kind >= SIM_GET && view.record->carried_size > 0)
         now->value = sim_meaning(view.value, view.record->carried_size);
 }

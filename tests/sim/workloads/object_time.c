@@ -11,7 +11,9 @@
 
 #include "api/sluice_series.h"
 #include "client/objects/progress.h"
+#include "protocol/event_time/late.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/upgrade.h"
 
 #define CALL_MS      1500u
 #define LATENESS_MAX (300 * NS_PER_MS)
@@ -303,10 +305,21 @@ static void gather_all(struct all *all)
     for (size_t i = 0; i < all->count; i++) {
         const struct made *made = &all->made[i];
         sim.totals.late += made->late;
+        if (made->late && sim_founded_level() >= COUNTS_LATE_LEVEL)
+            sim_fail("version %llu of key %u does not count", (unsigned long long)made->version, made->key);
         if (made->late && made->object_time + sim.lateness_min >= made->time && made->object_time > reported)
             sim_fail("version %llu of key %u is late, and no lateness of its pool was that short",
                      (unsigned long long)made->version, made->key);
     }
+}
+
+/* Was its writer told that it came before its event time was final? A repeated response may not know any more. */
+static bool was_on_time(const struct made *made)
+{
+    for (const struct sim_operation *write = sim.history; write < sim.history + sim.history_count; write++)
+        if (write->kind <= SIM_DELETE && write->key == made->key && write->time == made->time && write->on_time)
+            return true;
+    return false;
 }
 
 static bool shows(const struct sim_sight *sight, const struct made *const shown[SIM_KEYS])
@@ -337,8 +350,13 @@ static void judge(const struct sim_sight *sight, const struct all *all)
     if (!ever)
         sim_fail("a read by object time %llu showed what was there at no instant since it was asked for",
                  (unsigned long long)sight->at);
-    if (sight->fixed && !shows(sight, shown))
-        sim_fail("an answer by object time %llu was fixed, and is another one now", (unsigned long long)sight->at);
+    for (uint32_t key = 0; sight->fixed && key < SIM_KEYS; key++) {
+        struct sim_sight one = *sight;
+        one.keys &= 1U << key;
+        if (!shows(&one, shown) && (shown[key] == NULL || was_on_time(shown[key])))
+            sim_fail("an answer by object time %llu was fixed, and a write that was not late has changed it",
+                     (unsigned long long)sight->at);
+    }
 }
 
 static void judge_aggregate(const struct sim_sight *sight, const struct all *all)
@@ -347,7 +365,7 @@ static void judge_aggregate(const struct sim_sight *sight, const struct all *all
     uint64_t count = 0;
     for (const struct made *made = all->made; made < all->made + all->count; made++)
         count += made->key == key && !made->late && !made->deleted && made->object_time <= sight->at &&
-                 (sight->fixed || made->time <= sight->cut);
+                 (made->time <= sight->cut || (sight->fixed && was_on_time(made)));
     if (sight->cut < sight->since)
         sim_fail("the cut of an aggregate is before an acknowledged write");
     if (count != sight->versions[key])

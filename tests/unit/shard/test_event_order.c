@@ -115,10 +115,10 @@ Test(event_order, the_order_is_recorded_only_once_the_log_says_so)
     struct replica *leader = small_replica(small_wait_leader());
     cr_assert(replica__queue_own(leader, &old, sizeof(old), ENTRY_COMMAND));
     put_at(0);
-    cr_assert(leader->machine->tracks_ahead && !machine_tracks_order(leader->machine));
+    cr_assert(leader->machine->tracks_ahead && machine_order(leader->machine) == ORDER_UNTRACKED);
     put_at(1);
     for (uint16_t id = 1; id <= 3; id++)
-        cr_assert(machine_tracks_order(small_replica(id)->machine));
+        cr_assert_neq(machine_order(small_replica(id)->machine), ORDER_UNTRACKED);
     const uint64_t before = versions_applied(leader->versions, NULL);
     put_at(2);
     cr_assert_eq(versions_applied(leader->versions, NULL), before + 1, "the switch is logged once");

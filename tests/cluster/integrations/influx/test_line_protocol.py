@@ -1,6 +1,7 @@
 """What points become, and what happens to bad ones."""
 
 import gzip
+import json
 import os
 import random
 import socket
@@ -179,15 +180,21 @@ def test_a_client_that_disconnects_stores_no_half_point(db):
     assert db.readings() == []
 
 
-def test_a_late_point_does_not_cost_the_others(db):
+def test_a_late_point_counts_and_only_an_admin_s_request_replaces_it(db):
     db.cluster.cli("pool", "put", db.name, "--lateness", "1h")
     now = time.time_ns()
-    body = f"m v=1 {now}\nm v=2 {T0}\nm v=3 {now + 1}"
-    answer = db.write(body)
-    assert answer.status == 400 and f"line 2 ('m v=2 {T0}'): the timestamp is older than the pool's lateness" in answer.json["error"]
-    assert [value["v"] for _, _, value in db.readings()] == [1, 3]
-    assert db.write(body, "&backfill=true").status == 204
-    assert [value["v"] for _, _, value in db.readings()] == [2, 1, 3]
+
+    def values():
+        return [json.loads(line)["v"] for line in db.cluster.cli("export", f"{db.name}/m", "--json").stdout.splitlines()]
+
+    assert db.write(f"m v=1 {now}\nm v=2 {T0}\nm v=3 {now + 1}").status == 204
+    assert sorted(values()) == [1, 2, 3]
+    body = f"m v=4 {now}\nm v=5 {T0}"
+    answer = db.write(body, "&replace=true")
+    assert answer.status == 400 and f"line 2 ('m v=5 {T0}'): the event time is older than the pool's lateness" in answer.json["error"]
+    assert sorted(values()) == [2, 3, 4]
+    assert db.write(body, "&replace=true&backfill=true").status == 204
+    assert sorted(values()) == [3, 4, 5]
 
 
 def test_points_that_retention_leaves_out_are_reported(db):

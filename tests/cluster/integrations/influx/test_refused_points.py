@@ -20,32 +20,17 @@ def write_partly(db, lines, words, query=""):
     return int(refused), int(stored)
 
 
-def test_points_that_a_source_has_passed_cost_no_others_and_few_commits(db):
+def test_points_that_a_source_has_passed_count_and_their_refused_replacements_cost_no_others(db):
     db.cluster.cli("pool", "put", db.name, "--shards", "1", "--lateness", "10m", "--sources", "analyzer")
     db.cluster.cli("pool", "put", f"{db.name}/patient", "--lateness", "1h")
     passed = time.time_ns() - 60_000 * MS
     db.cluster.cli("input", "progress", "analyzer", "--until", f"{passed}ns")
-    wait_for(lambda: db.write(f"probe w=1 {passed - time.time_ns() % MS - 1}").status == 400)
-    lines = [f"{name},s={s} v=1 {passed + (step * 10 + 1) * MS}" for step in range(-200, 2) for s in range(3) for name in ("m", "patient")]
-    assert write_partly(db, lines, "lateness") == (600, 612)
-    assert db.count("v") == 612
-    first = db.cluster.http().put(f"{db.name}/mark", b"").json["revision"]
-    assert write_partly(db, [f"n v=1 {passed + (step * 10 + 1) * MS}" for step in range(-500, 1)], "lateness") == (500, 1)
-    assert db.cluster.http().put(f"{db.name}/mark", b"").json["revision"] - first < 100
-
-
-def test_a_dense_backlog_that_becomes_late_on_its_way_keeps_its_timely_part(db):
-    db.cluster.cli("pool", "put", db.name, "--lateness", "20s")
-    end = time.time_ns()
-    lines = [f"m v=1 {end - age * MS}\n".encode() for age in range(20_000, 8000, -1)] + [f"m last=1 {end}".encode()]
-
-    def slowly():
-        yield b"".join(lines[:1000])
-        time.sleep(1)
-        yield b"".join(lines[1000:])
-
-    refused, stored = write_partly(db, slowly(), "lateness")
-    assert refused + stored == len(lines) and stored - 1 == db.count("v") > 0 and db.count("last") == 1
+    wait_for(lambda: db.write(f"probe w=1 {passed - time.time_ns() % MS - 1}", "&replace=true").status == 400)
+    lines = [f"{name},s={s} v=1 {passed + (step * 10 + 1) * MS}" for step in range(-20, 2) for s in range(3) for name in ("m", "patient")]
+    assert write_partly(db, lines, "lateness", "&replace=true") == (60, 72)
+    assert db.count("v") == 72
+    assert db.write("\n".join(lines)).status == 204
+    assert db.count("v") == 132
 
 
 @pytest.mark.parametrize("limit", ["bytes", "objects"])

@@ -276,7 +276,7 @@ def test_a_window_with_results_that_lagged(both, store, key):
         on_key(P + "/in")(lambda event, context: context.put(P + "/result", 2, event_time=event))
         on_window(key=P + "/result", size=0.1)(lambda window, context: ask(["e.versions()", "e.start_ns", "e.event.id"], window, context))
         """, start=start.time_ns - 1)
-    assert len(both.answers("result")[0]) == 1 and next(store.history(f"{key}/result")).late
+    assert len(both.answers("result")[0]) == 1 and next(store.history(f"{key}/result")).time_ns > start.time_ns + 10**8
 
 
 def test_a_parked_timer(both, store, key):

@@ -312,20 +312,16 @@ def test_the_advised_commands_bring_a_pipeline_up_to_date(site: Site) -> None:
     assert [status(site.cluster, f"{site.name}-{stage}")["refused"] for stage in SOURCES] == [0] * 4
 
 
-@pytest.mark.deep
-def test_results_that_an_import_has_left_late_are_advised_and_those_of_late_readings_stay_late(site: Site) -> None:
+def test_the_results_of_imports_and_of_late_readings_count(site: Site) -> None:
     pool(site.cluster, f"{site.name}/people", lateness="1s")
     pool(site.cluster, f"{site.name}/cams")
     detector(site, {1: 1})
-    assert site.read("people/gate") == []
-    site.client.recompute(site.load("cams/gate", {2: 2}, backfill=True).outdated)
-    assert site.read("people/gate") == [(2, 2)]
+    assert site.read("people/gate") == [(1, 1)]
     pool(site.cluster, f"{site.name}/cams", lateness="1s")
     with pytest.warns(sluice.InputWarning):
-        site.cluster.wait_for(lambda: site.client.put(f"{site.name}/cams/probe", 1, event_time=PAST).late, PATIENCE_S, "no lateness")
-        site.client.put(f"{site.name}/cams/gate", 3, event_time=PAST + 3 * SECOND)
+        site.cluster.wait_for(lambda: site.client.put(f"{site.name}/cams/gate", 3, event_time=PAST + 3 * SECOND).late, PATIENCE_S, "no lateness")
     site.set("detect", "--from", f"{PAST + SECOND}", "--replace")
-    assert site.read("people/gate") == [(1, 1), (2, 2)]
+    assert set(site.read("people/gate")) == {(1, 1), (3, 3)}
 
 
 @pytest.mark.deep

@@ -1,14 +1,11 @@
 """Wrong units and options that do not fit together give an error or a counter, never a silently wrong result."""
 
-import time
 import uuid
 
 import pytest
-from delivery_kit import wait_idle
 from harness import Cluster
 from lambda_kit import PATIENCE_S, value
 from lambda_upload import install_lambda
-from ledger import make_pool
 from reads_kit import put, status
 
 EVALUATE = """
@@ -86,15 +83,6 @@ def test_a_wrong_argument_is_refused_with_its_cause(cluster, expression, answer)
     key = f"ask/{uuid.uuid4()}"
     put(cluster.http(), key, expression.encode())
     assert value(cluster, "answer/" + key).decode().startswith(answer)
-
-
-def test_a_window_counts_late_versions(cluster):
-    make_pool(cluster, "in", lateness=str(60 * 10**9))
-    install_lambda(cluster, "window", WINDOW)
-    now = time.time_ns()
-    for event_time in now, now - 1, 1, now - 61 * 10**9, None:
-        put(cluster.http(), "in/a", b"1", event_time)
-    assert wait_idle(cluster, "window", 5)["counters"] == {"late_versions": 2}
 
 
 def test_a_fan_in_counts_the_writes_that_it_ignores(cluster):

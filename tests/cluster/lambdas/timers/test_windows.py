@@ -8,7 +8,7 @@ import pytest
 from harness import Cluster
 from ledger import make_pool
 from reads_kit import put
-from timed_kit import MS, VARIANTS, each_node_killed, expect, install, pages, parked
+from timed_kit import MS, VARIANTS, each_node_killed, install, parked, reports, state_keys
 
 LATENESS = 700 * MS
 SHAPES = [(200 * MS, 200 * MS), (500 * MS, 150 * MS)]
@@ -30,6 +30,17 @@ def reference(readings):
     return [(*window, len(numbers), sum(numbers)) for window, numbers in windows.items()]
 
 
+def expect_windows(cluster, on_time, late):
+    """Each window runs once, with all readings that were on time. It may have run before a late one came."""
+    least, most = ({each[:3]: each[3:] for each in reference(readings)} for readings in (on_time, on_time + late))
+    cluster.wait_for(lambda: len(reports(cluster, "window")) >= len(most) and not state_keys(cluster), 90, "windows are missing")
+    found = reports(cluster, "window")
+    assert [tuple(each[:3]) for each in found] == sorted(most)
+    for *window, count, total in found:
+        bounds = zip(least.get(tuple(window), (1, 0)), (count, total), most[tuple(window)], strict=True)
+        assert all(low <= value <= high for low, value, high in bounds), window
+
+
 @pytest.mark.deep
 @VARIANTS
 @pytest.mark.long_variants("py-process", "c-spread")
@@ -37,19 +48,17 @@ def test_windows_equal_the_reference_while_nodes_are_killed(tmp_path, language, 
     with Cluster() as cluster:
         make_pool(cluster, "in", lateness=str(LATENESS), shards=3)
         install(cluster, tmp_path, language, TOTALS, "windows", **manifest)
-        client, chance, on_time, late = cluster.http(), random.Random(5), [], 0
+        client, chance, on_time, late = cluster.http(), random.Random(5), [], []
         with each_node_killed(cluster) as over:
-            while not over() or (len(on_time) <= 30 and late < 300):
+            while not over() or (len(on_time) <= 30 and len(late) < 300):
                 key, number = f"in/cow{chance.randrange(5)}", chance.randrange(1000)
                 event_time = time.time_ns() + chance.randrange(-900 * MS, 100 * MS)
                 event_time -= event_time % chance.choice([1, 50 * MS])  # many on a boundary, and some equal
-                if int(put(client, key, str(number).encode(), event_time)["time_ns"]) - event_time > LATENESS:
-                    late += 1
-                else:
-                    on_time.append((key, event_time, number))
+                delay = int(put(client, key, str(number).encode(), event_time)["time_ns"]) - event_time
+                (late if delay > LATENESS else on_time).append((key, event_time, number))
                 time.sleep(0.03)
-        assert late > 0 and len(on_time) > 30
-        expect(cluster, "window", reference(on_time))
+        assert late and len(on_time) > 30
+        expect_windows(cluster, on_time, late)
 
 
 @pytest.mark.deep
@@ -62,12 +71,10 @@ def test_a_window_needs_a_lateness_follows_a_raised_one_and_ignores_deletions(tm
         assert "its pool has no lateness" in parked(cluster, "timed")["error"]
         cluster.cli("pool", "put", "in", "--lateness", "1")
         cluster.cli("lambda", "replay", "timed")
-        put(client, "in/b", b"2", now := time.time_ns() + 500 * MS)
+        first = put(client, "in/b", b"2", now := time.time_ns() + 500 * MS)
         client.call("DELETE", "/v1/objects/in/b")
         cluster.cli("pool", "put", "in", "--lateness", "3")
         time.sleep(max(0, 1.6 - (time.time_ns() - now) / 1e9))
-        put(client, "in/b", b"3", now)
-        # On a busy machine they can be late after all.
-        history = list(pages(cluster, "/v1/history/in/b?limit=10", "versions"))
-        readings += [("in/b", now, number) for number, each in ((2, history[0]), (3, history[2])) if not each.get("late")]
-        expect(cluster, "window", reference(readings))
+        written = {("in/b", now, 2): first, ("in/b", now, 3): put(client, "in/b", b"3", now)}
+        late = [reading for reading, response in written.items() if response.get("late")]  # on a busy machine
+        expect_windows(cluster, readings + [each for each in written if each not in late], late)

@@ -239,7 +239,7 @@ def test_progress_survives_a_failover_and_a_restart(tmp_path):
         assert read(farm, "weights/scale", at) == (b"1", True)
         assert farm.client.put(f"{farm.name}/weights/scale", b"9", Sluice_Object_Time=str(at)).json["late"]
         farm.join("again", **{"from": "0"})
-        farm.expect([1], "again")
+        assert farm.pair(1, "again") == {"weight": 9, "final": True}
 
 
 @pytest.mark.long

@@ -39,7 +39,7 @@ def test_a_stage_that_lags_beyond_the_lateness_delays_the_join_without_changing_
     farm.gate.unlink()
     farm.expect([2, 3])
     versions = farm.client.call("GET", f"/v1/history/{farm.name}/weights/scale").json["versions"]
-    assert [each.get("late", False) for each in versions if each["version"] > 1] == [True, True]
+    assert [int(each["time_ns"]) - int(each["object_time_ns"]) > 3 * 10**8 for each in versions if each["version"] > 1] == [True, True]
     assert farm.run_locally(2) == [farm.pair(2)] * 2
 
 

@@ -8,8 +8,6 @@ from delivery_kit import wait_idle, wait_status
 from grpc_stubs import Client, pb
 from harness import Cluster
 from lambda_upload import lambda_status
-from reads_kit import put
-from waiting import wait_for
 from marks_kit import follow_marks, load, past_frames, readings
 from watermarks_kit import S, Farm
 
@@ -77,19 +75,19 @@ def test_so_are_the_readers_of_a_prefix_that_is_new_to_a_stage(store, farm):
 
 
 @pytest.mark.deep
-def test_a_new_stage_whose_results_an_import_left_late_is_named(store, farm):
+def test_the_readers_of_results_that_an_import_makes_late_are_named(store, farm):
     farm = farm(weights=SHORT)
-    wait_for(lambda: put(farm.client, f"{farm.name}/weights/probe", b"0", S).get("late"), 30, "no time is final")
+    join, times = past_frames(farm)
     farm.gate.touch()
     stage = farm.stage()
-    rows = f"time,kg\n{farm.now() - 3600 * S},7\n"
+    rows = f"time,kg\n{times[0]},1\n{times[1]},2\n"
     told = store.cli("import", "-", "--key", f"{farm.name}/raw/scale", "--time-column", "time", "--value-column", "kg", input=rows).stderr
     assert f"may outdate lambdas that read the results of {stage}" in told and "--replace" not in told
     farm.gate.unlink()
-    wait_idle(store, stage, 1)
-    assert readings(farm, "weights/scale") == []
-    assert follow_marks(store, stage, 1) == {stage}
-    assert readings(farm, "weights/scale") == [7]
+    wait_idle(store, stage, 2)
+    assert readings(farm, "weights/scale")[-2:] == [1, 2]
+    assert follow_marks(store, join, 1) == {join}
+    farm.expect([1, 2])
 
 
 def test_grpc_says_that_a_stage_has_not_written(store, farm):

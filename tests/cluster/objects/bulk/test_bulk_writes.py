@@ -142,14 +142,13 @@ def test_a_frame_becomes_objects_and_a_series_numbers(cluster, client):
         client.put_many(frame.set_index("at").tz_localize(None), "naive")
 
 
-def test_a_pool_with_a_lateness_takes_history_only_on_request(cluster, client, tmp_path):
+def test_a_pool_with_a_lateness_takes_history(cluster, client, tmp_path):
     cluster.cli("pool", "put", "final", "--lateness", "1s")
     command = import_command(tmp_path / "old.csv", "final", 10)
-    assert "--backfill" in cluster.cli(*command, status=1).stderr
-    assert not client.list("final/")
-    assert json.loads(cluster.cli(*command, "--backfill").stdout)["stored"] == 10
+    assert json.loads(cluster.cli(*command).stdout)["stored"] == 10
     assert client.get("final/0", event_time=START + 3 * 10**9).value == b'{"value":2}'
-    assert json.loads(cluster.cli(*command).stdout)["skipped"] == 10
+    assert json.loads(cluster.cli(*command, "--backfill").stdout)["skipped"] == 10
+    assert "final" not in [each["pool"] for node in cluster.status()["nodes"] for each in node["late"]]
 
 
 def test_an_import_that_a_quota_stopped_continues(cluster, tmp_path):

@@ -49,10 +49,7 @@ def test_the_table_of_a_history_explains_the_rows_that_are_not_readings(cluster,
     assert cluster.cli("history", "told/a").stderr == ""
     client.withdraw("told/a", minute(0), minute(1))
     assert "superseded readings: 2; empty puts that record a withdrawal: 1" in cluster.cli("history", "told/a").stderr
-    client.put_pool("tardy", shards=1, lateness=MINUTE)
-    cluster.cli("put", "tardy/a", "/dev/null", "--event-time", "-1h")
-    assert "has 1 late version," in cluster.cli("history", "tardy/a").stderr
-    assert cluster.cli("history", "told/a", "--json").stderr == cluster.cli("history", "tardy/a", "--json").stderr == ""
+    assert cluster.cli("history", "told/a", "--json").stderr == ""
 
 
 def test_a_row_is_stored_already_only_if_reads_give_its_value(cluster, tmp_path):
@@ -95,7 +92,7 @@ def test_the_commit_order_keeps_and_labels_what_is_superseded(cluster, client):
     assert [int(each.value) for each in history if "sluice/superseded" in each.labels] == [3]
     assert len(list(client.history("audit", labels="!sluice/superseded"))) == 10
     assert not any(each.labels for each in client.history("audit", end=before[-1]))
-    assert numpy.asarray(client.tensor("audit").at([*before, client.get("audit").time_ns])).tolist()[:10] == list(range(10))
+    assert numpy.asarray(client.tensor("audit", clock="commit").at([*before, client.get("audit").time_ns])).tolist()[:10] == list(range(10))
     client.put("audit", 44, event_time=minute(4), labels=history[-1].labels)
     assert readings(cluster, "audit") == [0, 1, 2, 33, 4, 44, 5, 6, 7, 8, 9]
 

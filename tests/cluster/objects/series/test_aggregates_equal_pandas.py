@@ -58,7 +58,7 @@ def assert_close(found, expected, name):
 
 
 def compare(client, pool, log, draw, clock, bounded):
-    shown = log[~log.deleted & ~(log.late & (clock == "event"))]
+    shown = log[~log.deleted]
     times = sorted(shown[clock])
     low, high = (draw.choice(times[:len(times) // 3]), draw.choice(times[len(times) // 2:])) if bounded else (None, None)
     cut = draw.choice(list(log.commit[len(log) // 2:])) if bounded else None
@@ -104,8 +104,8 @@ def test_aggregates_equal_those_of_pandas(cluster, client, pool, rounds, queries
     for clock in CLOCKS:
         compare(client, pool, log[log.version > log.version.max() - kept], draw, clock, bounded=False)
         command = ["aggregate", "--prefix", f"{pool}/", "--step", "1h", "--member", "t", "--clock", clock, "--json"]
-        cluster.cli(*command, "--from", start - 500 * MINUTE, status=3)
-        partial = cluster.cli(*command, "--from", start - 500 * MINUTE, "--gaps")
+        cluster.cli(*command, "--from", int(log.event.min()), status=3)
+        partial = cluster.cli(*command, "--from", int(log.event.min()), "--gaps")
         assert f"{pool}/b: versions after --from may have been removed" in partial.stderr
         assert partial.stdout == cluster.cli(*command).stdout and json.loads(partial.stdout.splitlines()[0])["key"] == keys[0]
         with pytest.raises(sluice.Gone):

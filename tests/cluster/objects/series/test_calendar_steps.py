@@ -1,6 +1,5 @@
 """Local hours, days, weeks, months and years, and the increase of counters, against pandas."""
 
-import datetime
 import json
 import os
 import random
@@ -170,13 +169,15 @@ def test_a_bad_calendar_is_named(client, options, words):
 
 
 @pytest.mark.filterwarnings("error::sluice.InputWarning")
-def test_only_an_import_in_one_step_points_to_the_event_clock(cluster, client, meter, pool):
-    client.put(pool, 1)
-    assert "--clock event" in cluster.cli("aggregate", "meters/a", "--step", "1d").stderr
-    assert cluster.cli("aggregate", pool, "--step", "1d").stderr == ""
-    with pytest.warns(sluice.InputWarning, match='clock="event"'):
-        client.tensor("meters/a").resample("1d").sum().numpy()
-    assert list(client.tensor(pool).resample(datetime.timedelta(days=1), time_zone=datetime.UTC).sum()) == [1]
+def test_steps_follow_event_time_unless_the_commit_clock_is_named(cluster, client, meter):
+    def days(*options):
+        return cluster.cli("aggregate", "meters/a", "--step", "1d", "--json", *options).stdout.splitlines()
+
+    def sums(**options):
+        return client.tensor("meters/a", **options).resample("1d").sum().numpy().tolist()
+
+    assert days() == days("--clock", "event") and len(days()) > 2 >= len(days("--clock", "commit"))
+    assert sums() == sums(clock="event") and len(sums()) > 2 >= len(sums(clock="commit"))
 
 
 @pytest.mark.long

@@ -8,8 +8,15 @@ import pytest
 import sluice
 from harness import Empty
 from lambda_upload import install_lambda
+from mixed import held
 
 T0, SECOND = 1_700_000_000 * 10**9, 10**9
+
+
+@pytest.fixture
+def held_client():
+    with held(Empty(nodes=1)) as site, sluice.Client(site.url, timeout=60) as client:
+        yield client
 
 
 def pages_of(client, key, **query):
@@ -80,12 +87,13 @@ def detect(frame, context):
     context.put("{pool}/found", [dict(box=[1, 2, 3, 4], label="fox")], event_time=frame.object_time_ns)
 """, deadline_ms=30_000, load_timeout_ms=30_000)
     client.call(f"{pool}/camera", b"frame", result=f"{pool}/found")
-    assert [each.late for each in client.history(f"{pool}/found")] == [True]
+    assert [each.time_ns - each.object_time_ns > SECOND // 2 for each in client.history(f"{pool}/found")] == [True]
     [page] = pages_of(client, f"{pool}/found")
     assert [each["label"] for each in page["events"]] == ["fox"] and "closed" not in page
 
 
-def test_late_results_in_any_order_have_events_of_their_own(client, pool):
+def test_late_results_in_any_order_have_events_of_their_own(held_client, pool):
+    client = held_client
     chance, key = random.Random(os.environ.get("SLUICE_SEED", "1")), f"{pool}/found"
     client.request("PUT", f"/v1/pools/{pool}", json={"shards": 1, "lateness": "1h"})
     boxes = [[chance.choice("ab"), T0 + second * SECOND, T0 + second * SECOND, version, version] for version, second in enumerate(chance.sample(range(150), 60), 1)]
@@ -106,7 +114,7 @@ def test_late_results_in_any_order_have_events_of_their_own(client, pool):
 
 @pytest.mark.long
 def test_late_results_are_found_after_retention_has_removed_earlier_ones():
-    with Empty(nodes=1, sluiced_options=["--history-ms-min", "100"]) as site, sluice.Client(site.url, timeout=60) as client:
+    with held(Empty(nodes=1, sluiced_options=["--history-ms-min", "100"])) as site, sluice.Client(site.url, timeout=60) as client:
         client.request("PUT", "/v1/pools/found", json={"shards": 1, "lateness": "1h", "retention": {"count": 2}})
         for label in "abcd":
             with pytest.warns(sluice.InputWarning):

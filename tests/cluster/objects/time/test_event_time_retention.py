@@ -83,6 +83,7 @@ def test_a_late_write_is_reported_to_its_writer(cluster):
         assert client.put("strict/a", 2, event_time=START).late
     with pytest.warns(sluice.InputWarning, match="1 of 2 writes came late"):
         written = client.batch([sluice.Put("strict/b", 1), sluice.Put("strict/c", 1, event_time=START)])
-    assert [each.late for each in written] == [each.late for each in client.history("strict/a")] == [False, True]
+    assert [each.late for each in written] == [False, True]
+    assert [each.decode() for each in client.history("strict/a", clock="event")] == [2, 1]
     assert "the write is late" in cluster.cli("put", "strict/a", "--event-time", START, input="3").stderr
     assert cluster.cli("put", "strict/a", "--event-time", time.time_ns(), input="4").stderr == ""

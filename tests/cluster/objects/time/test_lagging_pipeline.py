@@ -7,7 +7,7 @@ import time
 
 import pytest
 from harness import Cluster
-from lambda_upload import install_lambda, lambda_status
+from lambda_upload import install_lambda
 from ledger import make_pool
 from reads_kit import act, put
 from slow_disk import slow_disk
@@ -48,13 +48,10 @@ def start_pipeline(cluster, **manifest):
 
 
 def write_backlog(cluster, count):
-    """Returns the event times of the readings that were on time, once their lateness has passed."""
+    """Returns the readings' event times, once their lateness has passed."""
     http, times = cluster.http(), []
-    put(http, "in/0", b"1", time.time_ns() - 10 * LATENESS)
     while len(times) < count:
-        event_time = time.time_ns()
-        if not put(http, f"in/{len(times) % 3}", b"1", event_time).get("late"):
-            times.append(event_time)
+        times.append(int(put(http, f"in/{len(times) % 3}", b"1")["time_ns"]))
         time.sleep(0.02)
     wait_for(lambda: final_read(cluster, times[-1]) == (404, "true"))
     return times
@@ -70,15 +67,13 @@ def expect_windows(cluster, times):
         expect(cluster, kind, collections.Counter(each - each % size for each in times).items())
 
 
-def test_each_window_runs_once_with_all_results_of_events_that_were_on_time():
+def test_each_window_runs_once_with_all_results():
     with Cluster(nodes=1) as cluster:
         start_pipeline(cluster)
         times = write_backlog(cluster, 20)
         act(cluster, "first", "enable")
         expect_windows(cluster, times)
-        assert final_read(cluster, times[-1]) == (404, "true")
-        late = lambda_status(cluster, "first")["events"] - len(times)
-        assert lambda_status(cluster, "timed")["counters"] == {"late_versions": late}
+        assert final_read(cluster, times[-1]) == (200, "true")
 
 
 @pytest.mark.deep

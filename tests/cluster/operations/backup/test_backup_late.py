@@ -5,6 +5,7 @@ import os
 import random
 import time
 
+import mixed
 import pytest
 import sluice
 from backup_tools import blocks
@@ -34,7 +35,7 @@ def join(frame, context):
 
 @pytest.fixture
 def stores():
-    with hasty("--root-shards", "2") as source, hasty("--root-shards", "1") as target:
+    with mixed.held(hasty("--root-shards", "2")) as source, hasty("--root-shards", "1") as target:
         pool(source, "late", lateness="1h")
         yield source, target
 
