@@ -4449,7 +4449,7 @@ components:
         stalled: {description: "Events that have been unable to proceed for over 3 seconds, for example because a target shard is unavailable. `last_error` names the cause.", type: integer}
         conflicts: {description: Runs that were repeated because another run changed their state., type: integer}
         denied: {description: Calls that the lambda's permissions did not allow., type: integer}
-        stale_writes: {description: "Puts over a newer version than their run had read. Each may have lost an update; use state instead.", type: integer}
+        stale_writes: {description: "Puts of a total over another writer's version. A total is safe from other writers only as the first write of runs without other totals or state.", type: integer}
         skipped: {description: "Events that retention removed before the lambda could process them. An upper bound where the leader could not count them, which the lambda's log then says.", type: integer}
         superseded: {description: "Events that the order `latest` skipped.", type: integer}
         throttled: {description: Events that were delayed because a long chain of lambda runs had caused them., type: integer}

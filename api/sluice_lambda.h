@@ -307,7 +307,8 @@ struct sluice_host {
     void (*error)(const struct sluice_host *host, const char *format, ...) SLUICE_LAMBDA_PRINTF;
 
     /* Within a callback. All reads answer as of the event's time, unless told otherwise: a version that came later is
-     * not found, a time that lies later is invalid, so that a run that is repeated reads the same. A deleted object is
+     * not found, a time that lies later is invalid, so that a run that is repeated reads the same. Only `get` of a
+     * key that the lambda gets and then puts returns the latest value, so that no update is lost. A deleted object is
      * not found; `out` then holds its tombstone
      * (`deleted`, `version`), else zeros. These three also read values over 64 MiB, within the load timeout instead of
      * the deadline: with the event's, 2,047 MiB per run, and in a sandbox memory_mib; SLUICE_LAMBDA_MEMORY beyond. */

@@ -115,7 +115,7 @@ struct lambda_query {
  * stops. */
 typedef bool (*lambda_visit)(void *arg, const struct lambda_object *object);
 
-/* A conditional write to RUN_STATE_POOL that belongs to no run. */
+/* A conditional write to RUN_STATE_POOL or TOTAL_STOPS that belongs to no run. */
 struct lambda_state_write {
     const char *key;
     size_t key_size;
@@ -128,6 +128,7 @@ struct lambda_state_write {
      * `after`. */
     const char *awaited;
     uint64_t awaited_since;
+    const char *beside; /* if not NULL, it goes to this key's shard */
     enum sluice_status status;
 };
 

@@ -38,7 +38,6 @@
 #define LAMBDA__SEND_FIRST_NS (10 * NS_PER_MS) /* pause before an effect is sent again, doubling */
 #define LAMBDA__SEND_LAST_NS  (1 * NS_PER_S)
 #define LAMBDA__STALL_NS      (3 * NS_PER_S) /* an event that cannot go on for so long shows in the status */
-#define LAMBDA__READS         32u            /* of a run: the latest so many are compared with its puts */
 #define LAMBDA__RESOURCES_MAX 64u            /* that one run uses */
 #define LAMBDA__MARKS         8u
 #define LAMBDA__PASSED_REPORT 4096u /* revisions without events before the cursor moves for them alone */
@@ -158,7 +157,7 @@ struct lambda__statistics {
     uint64_t events, runs, failures, parked, effects, refused, skipped;
     uint64_t superseded, throttled; /* events, see latest.c and chain.c */
     uint64_t conflicts;             /* runs that were repeated because their state had changed */
-    uint64_t stale_writes;          /* puts over a version that was newer than the one that their run had read */
+    uint64_t stale_writes;          /* puts of serial totals over another writer's version */
     uint64_t denied;                /* calls that its permissions do not allow */
     uint64_t crashes;               /* processes that died over an event */
     uint64_t run_ns;                /* what runs that did not fail took together */
@@ -213,6 +212,7 @@ struct lambda__slot {
     char first_name[LAMBDA_NAME_BYTES_MAX + 1];
     bool enabled;
     bool has_peers;          /* it has had another node to share runs with */
+    bool has_totals;         /* its state may have records of totals; see effects/totals.c */
     uint64_t wanted;         /* version of the map */
     uint64_t registered_ns;  /* as in struct map_lambda */
     struct lambda *current;  /* serves, or failed; NULL none */

@@ -387,7 +387,7 @@ void metrics_emit_lambdas(const char *lambdas_json, struct emit *out)
         {"crashes", "crashes_total", "Processes of its own that died while they handled an event."},
         {"effects", "effects_total", "Puts and deletes that were applied."},
         {"conflicts", "conflicts_total", "Runs that were repeated because another run changed their state."},
-        {"stale_writes", "stale_writes_total", "Puts over a newer version than their run had read."},
+        {"stale_writes", "stale_writes_total", "Puts of a total over another writer's version."},
         {"stalled", "stalled", "Events that have been unable to proceed for over 3 seconds."},
         {"refused", "refused_total", "Puts and deletes that their target refused."},
         {"denied", "denied_total", "Calls that its permissions do not allow."},

@@ -6,6 +6,7 @@
 #include "api/sluice_backup.h"
 #include "api/sluice_time.h"
 #include "client/client.h"
+#include "client/lambda/runs/runs.h"
 #include "core/base/panic.h"
 #include "node/lambda/lambda_env.h"
 
@@ -196,7 +197,10 @@ static void send_writes(struct sluice_client *client, struct inner_call *call)
             .operations = &operation,
             .operation_count = 1};
         self->open++;
-        sluice_write(client, &request, written, &self->items[i]);
+        if (write->beside != NULL)
+            sluice__run_write_beside(client, &request, write->beside, written, &self->items[i]);
+        else
+            sluice_write(client, &request, written, &self->items[i]);
     }
     one_done(self);
 }

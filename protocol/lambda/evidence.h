@@ -66,7 +66,8 @@ struct evidence_item {
     uint64_t from, to; /* the times that the read named; 0: none */
 };
 
-/* Tells a version from a later one with its number, which a pool gives out again after it has lost its memory. */
+/* Tells a version from a later one with its number, which a pool gives out again after it has lost its memory. 0:
+ * unknown, as for a total that was still on its way. */
 static inline uint16_t evidence_check(uint64_t time)
 {
     return (uint16_t)(time * UINT64_C(0x9e3779b97f4a7c15) >> 48);

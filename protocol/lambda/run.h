@@ -152,7 +152,7 @@ struct wire_run {
 };
 _Static_assert(sizeof(struct wire_run) == 72, "frozen layout");
 
-/* The key's latest version, which may be a tombstone, must have this number; 0: it has none. Followed by the key, then
+/* The key's current version, which may be a tombstone, must have this number; 0: it has none. Followed by the key, then
  * padding to 8. */
 struct wire_check {
     uint64_t version;
@@ -330,10 +330,11 @@ struct run_commit {
     struct run_feed feed;
     uint64_t event;
     uint64_t watermark;
-    bool oldest;    /* see WIRE_RUN_OLDEST */
-    bool covers;    /* see WIRE_RUN_COVERS */
-    bool inherited; /* commits nothing, but looks for the commit of an earlier generation */
-    bool alone;     /* the commit is a command of its own, even if the first write could carry it */
+    bool oldest;       /* see WIRE_RUN_OLDEST */
+    bool covers;       /* see WIRE_RUN_COVERS */
+    bool inherited;    /* commits nothing, but looks for the commit of an earlier generation */
+    bool alone;        /* the commit is a command of its own, even if the first write could carry it */
+    bool checks_first; /* the first write carries it, and `states` are unchanged keys of that write's shard */
     struct run_link link;
     struct run_earlier_writes earlier;
     uint64_t adopted; /* if `inherited`: the event whose outbox the caller finishes first */

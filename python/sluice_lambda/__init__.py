@@ -103,7 +103,10 @@ class Context(Protocol):
     def state(self) -> _State: ...
 
     def get(self, key: str, *, version: int = ..., at: Time = ..., event_time: Time = ...) -> Object | None:
-        """The object as of the run's cut, that version, or as of an earlier commit timestamp or an event time."""
+        """The object as of the run's cut, that version, or as of an earlier commit timestamp or an event time.
+
+        For a key that the lambda gets and then puts, a plain get returns the latest value, so that no update is lost.
+        """
 
     @overload
     def list(self, prefix: str, *, event_time: Time) -> _Objects[Object]: ...

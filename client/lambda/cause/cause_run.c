@@ -42,7 +42,7 @@ static void looked_up(struct ask *ask, const struct reply *reply)
                 reply->status == SLUICE_EPOCH_LOST || reply->status == SLUICE_TRIGGER_POOL;
     if (reply->status == SLUICE_OK && author_read(reply->body, reply->body_size, &author, &view)) {
         record__object(&view, false, NULL, &object);
-        gone = evidence_check(object.time_ns) != lookup->check;
+        gone = lookup->check != 0 && evidence_check(object.time_ns) != lookup->check;
         self->broken |= !gone && json_object_update_new(lookup->read, cause__object(&object)) != 0;
     }
     if (gone)

@@ -217,6 +217,8 @@ static bool is_persistent(const struct map *map, const struct lambda_write *writ
  * writes would outlive it. A patch may leave no entry that could hold the outbox. */
 static bool first_commits(const struct run_commit *commit, const struct map *map)
 {
+    if (commit->checks_first && !commit->first_sent)
+        return true;
     if (commit->alone || commit->state_count > 0 || commit->first_sent || commit->writes[0].trigger ||
         commit->writes[0].codec != 0)
         return false;
@@ -282,13 +284,15 @@ static void first_written(struct commit_job *self, const struct sluice_answer *a
         return;
     }
     /* A linked write may have been refused only for its link. A commit of its own would go to another shard. */
-    if (answer->status != SLUICE_OK && self->commit->link.client != 0 &&
-        (answer->status == SLUICE_CONFLICT || self->commit->write_count > 1)) {
+    const bool is_linked = self->commit->link.client != 0;
+    if (answer->status == SLUICE_CONFLICT ? is_linked || self->commit->checks_first
+                                          : answer->status != SLUICE_OK && is_linked && self->commit->write_count > 1) {
         finish(self, SLUICE_CONFLICT);
         return;
     }
     if (self->commit->writes[0].made != NULL)
         *self->commit->writes[0].made = run_write_made(answer);
+    self->commit->state_count = 0; /* any checks were this write's */
     self->commit->first_sent = true;
     self->commit->first_status = answer->status;
     /* A refusal may have come before the log, and then nothing is committed yet. */
@@ -452,6 +456,16 @@ void run__commit(struct sluice_client *client, const struct sluice_call *call, s
         advance(&self->job);
     else
         job__later(&self->job, advance);
+}
+
+void sluice__run_write_beside(struct sluice_client *client, const struct sluice_write *request, const char *key,
+                              sluice_done done, void *arg)
+{
+    const struct route *route = client->map == NULL ? NULL : route__of_key(client, key, strlen(key));
+    if (route != NULL)
+        write__as(client, request, &(struct write__identity){.shard = route->id}, done, arg);
+    else
+        done(arg, &(struct sluice_answer){.status = SLUICE_UNAVAILABLE, .detail = "no live pool holds the key"});
 }
 
 void sluice__set_in_node(struct sluice_client *client)

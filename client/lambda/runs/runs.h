@@ -22,6 +22,10 @@ static inline uint64_t run_write_made(const struct sluice_answer *answer)
     return replaced ? answer->objects[0].version : 0;
 }
 
+/* As sluice_write, for internal objects that belong in the shard of `key`. */
+void sluice__run_write_beside(struct sluice_client *client, const struct sluice_write *request, const char *key,
+                              sluice_done done, void *arg);
+
 /* OK once RUN_STATE_POOL is live in the client's map. It creates the pool if need be. */
 void sluice__run_state_pool(struct sluice_client *client, const struct sluice_call *call, sluice_done done, void *arg);
 

@@ -91,6 +91,9 @@ struct lambda__state_value {
 };
 /* Between steps, for the run of `event`. `stored` is the name's key. False: it must be read from the store. */
 bool lambda__name_read(const struct lambda__event *event, struct slice stored, struct lambda__state_value *out);
+/* Likewise: the last write of the key that the results ahead of it have not finished, and its result. NULL: none. */
+const struct lambda__effect *lambda__write_ahead(const struct lambda__event *event, const char *key,
+                                                 const struct lambda__outbox **outbox);
 enum lambda__claim {
     LAMBDA__CLAIMED,
     LAMBDA__CONTENDED, /* event->name is a name for which it has to wait */

@@ -141,6 +141,15 @@ bool lambda__name_read(const struct lambda__event *event, struct slice stored, s
     return true;
 }
 
+const struct lambda__effect *lambda__write_ahead(const struct lambda__event *event, const char *key,
+                                                 const struct lambda__outbox **outbox)
+{
+    const struct lambda__effect *write = NULL;
+    while (write == NULL && (event = event->ahead) != NULL)
+        write = lambda__last_write(*outbox = &event->outbox, key);
+    return write;
+}
+
 /* --- Changing --- */
 
 static enum lambda__claim check(struct lambda__event *event, const struct lambda__effect *entry,

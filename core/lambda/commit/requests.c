@@ -95,6 +95,18 @@ static void set_origin(struct lambda__event *event)
     lambda__origin_step(feed, origin);
 }
 
+/* A restored event may have sent its total already. */
+static bool checks_first(const struct lambda__outbox *outbox)
+{
+    return lambda__outbox_direct(outbox) && outbox->first != NULL && outbox->first->was_read;
+}
+
+/* How many of its names a commit in the shard of the lambda's state checks. */
+static unsigned own_states(const struct lambda__outbox *outbox)
+{
+    return lambda__outbox_direct(outbox) ? 0 : outbox->state_count;
+}
+
 /* A deterministic lambda needs no commit, because each run sends the same writes under the same identities. Nor does an
  * event that is never run again, or a trigger, which is sent at most once. A patch may leave no entry that could hold
  * the outbox. A new leader must see each parked value in the outbox, or it could not delete that. */
@@ -104,7 +116,9 @@ static enum lambda__commit_kind commit_kind_of(const struct lambda__event *event
     const struct lambda__effect *stored = outbox->first;
     while (stored != NULL && stored->trigger)
         stored = stored->next;
-    if (outbox->states != NULL)
+    if (checks_first(outbox))
+        return LAMBDA__FIRST_COMMITS;
+    if (outbox->states != NULL && !lambda__outbox_direct(outbox))
         return LAMBDA__OWN_COMMIT;
     if (stored == NULL || event->item.feed->generation == 0 ||
         (event->lambda->options.deterministic && outbox->kind != LAMBDA__PARKS && !event->replays))
@@ -146,7 +160,7 @@ void lambda__result_identify(struct lambda__event *event)
 
 uint32_t lambda__commit_shard(const struct lambda__event *event)
 {
-    return event->outbox.states != NULL ? event->outbox.states->shard : event->item.feed->shard;
+    return own_states(&event->outbox) > 0 ? event->outbox.states->shard : event->item.feed->shard;
 }
 
 struct run_link lambda__link_to(const struct lambda__event *event, const struct lambda__effect *effect)
@@ -238,12 +252,17 @@ void lambda__write_fill(const struct lambda__event *event, struct lambda__effect
         .source_version = effect->source_version,
         .made = &effect->made,
     };
-    if (effect->own == NULL)
-        return;
-    out->origin = effect->own->origin;
-    out->origin.cycle_hops = run_origin_cycle_hops(&effect->own->origin) | run_origin_marks(&outbox->origin);
-    out->trace = effect->own->trace;
-    out->evidence = effect->trigger ? NULL : effect->own->evidence;
+    if (effect->own != NULL) {
+        out->origin = effect->own->origin;
+        if (outbox->kind != LAMBDA__ADOPTED)
+            out->origin.cycle_hops = run_origin_cycle_hops(&effect->own->origin) | run_origin_marks(&outbox->origin);
+        out->trace = effect->own->trace;
+        out->evidence = effect->trigger ? NULL : effect->own->evidence;
+    }
+    if (lambda__effect_is_total(outbox, effect)) {
+        out->origin.cycle_hops &= ~RUN_ORIGIN_MARKS | RUN_ORIGIN_AMENDS;
+        out->backfill_to = 0;
+    }
 }
 
 /* --- Requests --- */
@@ -282,7 +301,7 @@ static struct lambda__request *refusals_request(struct lambda__event *event, str
     record->request->effect = record;
     lambda__write_fill(event, record, write);
     write->oldest = is_oldest(event);
-    if (outbox->states != NULL)
+    if (own_states(outbox) > 0)
         *state = (struct run_state){.key = outbox->states->stored, .key_size = strlen(outbox->states->stored)};
     request->commit = (struct run_commit){.feed = lambda__feed_of(feed, atomic_load(&feed->durable)),
                                           .event = run_sequence_event(record->sequence),
@@ -292,7 +311,7 @@ static struct lambda__request *refusals_request(struct lambda__event *event, str
                                           .alone = true,
                                           .origin = outbox->origin,
                                           .states = state,
-                                          .state_count = outbox->states != NULL,
+                                          .state_count = own_states(outbox) > 0,
                                           .writes = write,
                                           .write_count = 1};
     request->commit.feed.map_stamp = outbox->map_stamp;
@@ -353,6 +372,18 @@ static void list_states(const struct lambda__event *event, struct run_state *sta
                                        .value_size = entry->value_size};
 }
 
+/* The total must have the version that the run has read, and must still be direct. */
+static void list_checks(const struct lambda__outbox *outbox, struct run_commit *commit)
+{
+    const struct lambda__effect *total = outbox->first, *direct = outbox->states;
+    commit->states[0] =
+        (struct run_state){.key = total->key, .key_size = total->key_size, .version = total->read_version};
+    commit->states[1] = (struct run_state){.key = direct->stored, .key_size = strlen(direct->stored)};
+    commit->state_count = 2;
+    commit->checks_first = true;
+    commit->origin = commit->writes[0].origin;
+}
+
 struct lambda__request *lambda__commit_request(struct lambda__event *event, struct run_link link,
                                                struct run_earlier_writes earlier)
 {
@@ -361,7 +392,8 @@ struct lambda__request *lambda__commit_request(struct lambda__event *event, stru
     size_t count = 0;
     for (const struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next)
         count++;
-    const size_t lists_size = count * sizeof(struct lambda_write) + outbox->state_count * sizeof(struct run_state);
+    const size_t checks = outbox->state_count + lambda__outbox_direct(outbox);
+    const size_t lists_size = count * sizeof(struct lambda_write) + checks * sizeof(struct run_state);
     if (outbox->request == NULL)
         outbox->request = lambda__arena_take(&outbox->arena, sizeof(*outbox->request) + lists_size);
     if (outbox->request == NULL)
@@ -378,13 +410,16 @@ struct lambda__request *lambda__commit_request(struct lambda__event *event, stru
                                           .earlier = earlier,
                                           .origin = outbox->origin,
                                           .states = (void *)(writes + count),
-                                          .state_count = outbox->state_count,
+                                          .state_count = own_states(outbox),
                                           .writes = writes,
                                           .write_count = count};
     request->commit.feed.map_stamp = outbox->map_stamp;
     request->commit.link.own_run = outbox->run;
     list_writes(event, writes);
-    list_states(event, request->commit.states);
+    if (checks_first(outbox))
+        list_checks(outbox, &request->commit);
+    else if (own_states(outbox) > 0)
+        list_states(event, request->commit.states);
     outbox->request->effect = request->commit.alone ? NULL : outbox->first;
     return outbox->request;
 }

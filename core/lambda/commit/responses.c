@@ -36,6 +36,7 @@ static enum sluice_status adopt(struct lambda__event *event, const struct run_co
         return status;
     if (outbox->first != NULL)
         event->line->adopted = lambda__event_number(event);
+    event->item.feed->adoptions++;
     outbox->kind = LAMBDA__ADOPTED;
     outbox->commit = LAMBDA__DONE;
     outbox->covered = commit->covered;
@@ -112,12 +113,19 @@ static void committed(struct lambda__event *event, struct lambda__effect *first,
         first->status = commit->first_status;
     }
     if (request->status != SLUICE_OK) {
-        const bool out_of_turn = request->status == SLUICE_CONFLICT && (commit->link.client != 0 || !commit->alone);
+        const bool has_checks = commit->alone || commit->checks_first;
+        const bool out_of_turn = request->status == SLUICE_CONFLICT && (commit->link.client != 0 || !has_checks);
         fail(event, out_of_turn ? SLUICE_OK : request->status);
         return;
     }
     if (first != NULL && !commit->first_sent) /* the run needed a commit of its own after all */
         fail(event, SLUICE_OK);
+    if (lambda__outbox_direct(outbox)) {
+        outbox->states->confirmed = first != NULL && first->made != 0;
+        if (outbox->states->confirmed)
+            outbox->states->new_version = first->made;
+        return;
+    }
     const struct run_state *state = commit->states;
     for (struct lambda__effect *entry = outbox->states; entry != NULL; entry = entry->next, state++) {
         entry->confirmed = state->version != RUN_VERSION_UNKNOWN;
@@ -211,9 +219,10 @@ void lambda__effect_report(struct lambda__event *event)
         if (!effect->was_read || effect->made <= effect->read_version + 1)
             return;
         slot->statistics.stale_writes++;
-        (void)snprintf(slot->last_failure, sizeof(slot->last_failure),
-                       "a run read %s as of its event and then overwrote a newer version, so an update may be lost; "
-                       "keep counters and other running values in context.state",
-                       effect->key);
+        (void)snprintf(
+            slot->last_failure, sizeof(slot->last_failure),
+            "a run has overwritten another writer's version of %s, so an update may be lost; a total is safe from "
+            "other writers only as the first write of runs without other totals or state",
+            effect->key);
     }
 }

@@ -31,6 +31,8 @@ static void announce_parking(const struct lambda__event *event)
 /* False: the result is held back or discarded. */
 static bool admit(struct lambda__event *event)
 {
+    for (const struct lambda__effect *entry = event->outbox.states; entry != NULL; entry = entry->next)
+        event->item.feed->slot->has_totals |= lambda__names_total(entry->key); /* another node may have run it */
     if (lambda__backfill_holds(event)) {
         if (event->state != LAMBDA__HELD)
             lambda__event_become(event, LAMBDA__HELD);
@@ -82,8 +84,9 @@ void lambda__result_take(struct lambda__event *event)
 static uint32_t link_shard(const struct lambda__event *event, const struct lambda__effect *effect)
 {
     const struct lambda__outbox *outbox = &event->outbox;
-    const bool asks = (run_origin_asks(&outbox->origin) && !run_origin_only_dated(&outbox->origin)) ||
-                      (effect->remove && outbox->backfill_to != 0);
+    const bool asks = !lambda__effect_is_total(outbox, effect) &&
+                      ((run_origin_asks(&outbox->origin) && !run_origin_only_dated(&outbox->origin)) ||
+                       (effect->remove && outbox->backfill_to != 0));
     return outbox->run == 0 || asks || effect->trigger || effect->confirms || effect->source != NULL ||
                    effect->value_size >= LINKED_BYTES_MAX
                ? 0
@@ -263,11 +266,12 @@ static void stall(struct lambda__line *line, struct lambda__event *event, enum s
         lambda__say(feed->slot, "%s, an effect of %s, is sent again: %s",
                     effect != NULL && effect->purpose == LAMBDA__EFFECT ? effect->key : "a note",
                     lambda__event_label(event).text, sluice_status_text(status));
-    lambda__stall_say(feed, "%s cannot be written: %s",
-                      effect != NULL && (outbox->commit == LAMBDA__DONE || outbox->states == NULL)
-                          ? effect->key
-                          : "the commit of its run",
-                      sluice_status_text(status));
+    lambda__stall_say(
+        feed, "%s cannot be written: %s",
+        effect != NULL && (outbox->commit == LAMBDA__DONE || outbox->states == NULL || lambda__outbox_direct(outbox))
+            ? effect->key
+            : "the commit of its run",
+        sluice_status_text(status));
     lambda__event_become(event, LAMBDA__STALLED);
     lambda__event_alarm(event, lambda__unsent_stall(event, status));
     /* The stall may last until the feed's oldest event is finished, so no other line may wait for these names. */

@@ -82,6 +82,15 @@ enum sluice_status lambda__outbox_read(struct slice bytes, struct lambda__outbox
     return more < 0 ? SLUICE_CORRUPT : SLUICE_OK;
 }
 
+const struct lambda__effect *lambda__last_write(const struct lambda__outbox *self, const char *key)
+{
+    const struct lambda__effect *last = NULL;
+    for (const struct lambda__effect *effect = self->first; effect != NULL; effect = effect->next)
+        if (!effect->trigger && strcmp(effect->key, key) == 0)
+            last = effect;
+    return last;
+}
+
 bool lambda__outbox_names_events(const struct lambda__outbox *self, uint32_t count)
 {
     for (const struct lambda__effect *effect = self->first; effect != NULL; effect = effect->next)

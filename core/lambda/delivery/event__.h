@@ -5,6 +5,7 @@
 #include "core/lambda/common/arena__.h"
 #include "core/lambda/lambda__.h"
 #include "protocol/lambda/parked_retry.h"
+#include "protocol/lambda/total.h"
 
 /* --- Results --- */
 
@@ -109,6 +110,21 @@ struct lambda__outbox {
     uint64_t builds_since;           /* likewise */
     struct lambda__effect *refused;  /* the first write before `first` that needs a record or leaves a value, or NULL */
 };
+
+static inline bool lambda__names_total(const char *name)
+{
+    return name[0] == LAMBDA__STATE_TOTAL || name[0] == LAMBDA__STATE_DIRECT;
+}
+/* Is its first write that of a direct total? Its only name of state then stands for that total. */
+static inline bool lambda__outbox_direct(const struct lambda__outbox *self)
+{
+    return self->states != NULL && self->states->key[0] == LAMBDA__STATE_DIRECT;
+}
+/* Is it the write of a total? That becomes the key's current value, however old its event is. */
+static inline bool lambda__effect_is_total(const struct lambda__outbox *outbox, const struct lambda__effect *effect)
+{
+    return effect->was_read && outbox->states != NULL;
+}
 
 /* --- Events --- */
 
@@ -279,6 +295,8 @@ uint64_t lambda__mix(uint64_t hash); /* as splitmix64 finishes */
 enum sluice_status lambda__outbox_read(struct slice bytes, struct lambda__outbox *out) SLUICE_MUST_CHECK;
 /* Copies the run's evidence. False: no memory. */
 bool lambda__outbox_attest(struct lambda__outbox *self, const uint8_t *evidence) SLUICE_MUST_CHECK;
+/* Of those that it still has; NULL: none. */
+const struct lambda__effect *lambda__last_write(const struct lambda__outbox *self, const char *key);
 /* Does each write name one of a batch's `count` events? */
 bool lambda__outbox_names_events(const struct lambda__outbox *self, uint32_t count);
 /* Gives the event's writes in such a result its origin, trace context and evidence. False: no memory. */

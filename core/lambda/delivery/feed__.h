@@ -106,9 +106,11 @@ struct lambda_feed {
     unsigned abandoned;    /* runs that were given up and have not returned */
     uint64_t unsent_bytes; /* of its results */
     struct lambda__event *blocked_events;
-    bool withholds;    /* events may be QUEUED because of unsent_bytes */
-    bool beside_split; /* the shard may have an unfinished split backfill, see backfill.c */
-    uint64_t fresh;    /* as in struct run_commit; 0: not known yet */
+    bool withholds;          /* events may be QUEUED because of unsent_bytes */
+    bool beside_split;       /* the shard may have an unfinished split backfill, see backfill.c */
+    uint64_t fresh;          /* as in struct run_commit; 0: not known yet */
+    uint64_t adoptions;      /* runs that it has taken over from earlier generations */
+    uint64_t without_totals; /* above `adoptions`: those have left no totals */
     /* By event number, see batch.c: events up to these are finished, run one by one, are not superseded. */
     uint64_t covered, alone, pinned;
     uint64_t supersedes_from; /* see latest.c */

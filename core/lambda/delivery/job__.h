@@ -65,6 +65,7 @@ struct lambda__run {
     uint64_t started_ns, ended_ns; /* the deadline counts from the first, which lambda__deadline_move shifts */
     bool called;                   /* its handler */
     bool crashed;                  /* its process */
+    bool lacks_record;             /* `status` is about the record of a total */
     enum lambda__outcome outcome;
     enum sluice_status status;
     const char *error;

@@ -164,7 +164,9 @@ static void postpone(struct lambda__run *run)
     struct lambda__slot *slot = run->feed->slot;
     event->attempts -= run->job == LAMBDA__JOB_CALL;
     if (run->outcome == OUTCOME_BEHIND) {
-        lambda__stall_say(run->feed, "an effect of the run that last changed its state cannot be written: %s",
+        lambda__stall_say(run->feed, "%s: %s",
+                          run->lacks_record ? "the state that lists its totals is not available"
+                                            : "an effect of the run that last changed its state cannot be written",
                           sluice_status_text(run->status));
     } else {
         if (event->stall.pause_ns == 0)

@@ -150,7 +150,7 @@ void lambda__run_begin(struct delivery *self, struct lambda__run *run)
     run->listed_ns = run->started_ns = self->now_ns;
     run->lane = LANE_NONE;
     run->timing = LAMBDA__IN_TIME;
-    run->arrived = run->called = run->crashed = run->opens_lane = false;
+    run->arrived = run->called = run->crashed = run->lacks_record = run->opens_lane = false;
     run->batch = NULL;
     lambda__event_become(event, LAMBDA__RUNNING);
     event->lambda->running++;

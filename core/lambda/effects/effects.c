@@ -64,6 +64,9 @@ static int state_take(struct sluice_context *context, const struct lambda__effec
     if (context->reads_only || given->key[0] < 'a' || given->key[0] > 'z' || given->key[1] == '\0' ||
         (given->remove && given->changed && !given->was_live))
         return SLUICE_LAMBDA_INVALID;
+    /* These come only from another node, and not from a run's process. */
+    if (context->run != NULL && lambda__names_total(given->key))
+        return SLUICE_LAMBDA_INVALID;
     for (entry = context->outbox.states; entry != NULL; entry = entry->next)
         if (strcmp(entry->key, given->key) == 0)
             return SLUICE_LAMBDA_INVALID;

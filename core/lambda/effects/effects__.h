@@ -35,7 +35,8 @@ struct lambda__state_key {
 };
 /* What the keys of all of the lambda's state begin with. */
 void lambda__state_prefix(const char *lambda, uint64_t identity, struct lambda__state_key *out);
-/* The prefix, the namespace, then a slash and the rest of the name, or '#' and its hash if that is no valid key. */
+/* The prefix, the namespace, then a slash and the rest of the name, or '#' and its hash if that is no valid key. The
+ * name of a direct total has TOTAL_STOPS in place of the pool. */
 void lambda__state_key(const struct lambda *lambda, const char *name, struct lambda__state_key *out);
 /* As sluice_context.load_state. */
 int lambda__state_load(struct sluice_context *context, const char *name, struct sluice_lambda_object *out);
@@ -47,8 +48,10 @@ int lambda__code_of(enum sluice_status status);
 /* Adds a copy of `effect` to the run's outbox, if a lambda may write that. `key`, `content_type` and `labels` (or NULL)
  * end with NUL. The copy's content type includes the labels, as in protocol/stored_type.h. */
 int lambda__effect_add(struct sluice_context *context, const struct lambda__effect *effect, const char *labels);
-/* Marks the puts of the run that overwrite a key that it has read. */
-void lambda__effects_match_reads(struct sluice_context *context);
+/* Drops the leading slash that the store ignores. False for what is no key. */
+bool lambda__key_good(const char **key, size_t *size);
+/* The key's value at this timestamp, or with 0 the latest. */
+int lambda__read_at(struct sluice_context *context, const char *key, uint64_t at, struct sluice_lambda_object *out);
 
 /* effects.c */
 /* Lays them out as wire_lambda_effect, one behind the other; returns their size. NULL: only that. */

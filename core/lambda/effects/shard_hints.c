@@ -25,6 +25,7 @@ static bool pool_copy(struct map_pool *out, const struct map_pool *pool)
         pool->affinity == NULL || pattern_compile(SLUICE_REGEX, pool->affinity, strlen(pool->affinity), &affinity,
                                                   error, sizeof(error)) == SLUICE_OK;
     *out = (struct map_pool){.prefix = strdup(pool->prefix),
+                             .kind = pool->kind,
                              .state = pool->state,
                              .shards = calloc(pool->shard_count + 1, sizeof(*pool->shards)),
                              .shard_count = readable ? pool->shard_count : 0,

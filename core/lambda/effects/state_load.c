@@ -29,6 +29,8 @@ void lambda__state_key(const struct lambda *lambda, const char *name, struct lam
         lambda__sha256(name + 1, size, at + 2);
     }
     out->size += strlen(at);
+    if (name[0] == LAMBDA__STATE_DIRECT)
+        memcpy(out->text, TOTAL_STOPS, sizeof(TOTAL_STOPS) - 1);
 }
 
 bool lambda__state_keys(const struct lambda *lambda, struct lambda__outbox *outbox)

@@ -12,6 +12,7 @@
 
 #include "core/base/memory/shared_copies.h"
 #include "core/lambda/effects/effects__.h"
+#include "core/lambda/effects/totals__.h"
 #include "core/lambda/process/channel__.h"
 #include "core/lambda/process/child__.h"
 #include "core/lambda/process/loans__.h"
@@ -159,10 +160,15 @@ static int read_one(uint32_t operation, uint64_t number, const char *key, struct
     return result;
 }
 
-static int child_get(struct sluice_context *context, const char *key, struct sluice_lambda_object *out)
+static int node_get(struct sluice_context *context, const char *key, struct sluice_lambda_object *out)
 {
     (void)context;
     return read_one(CHANNEL_GET, 0, key, out);
+}
+
+static int child_get(struct sluice_context *context, const char *key, struct sluice_lambda_object *out)
+{
+    return lambda__rewrites_get(context, key, node_get, out);
 }
 
 static int child_get_version(struct sluice_context *context, const char *key, uint64_t version,
@@ -408,6 +414,7 @@ static void begin(struct sluice_context *context)
     context->reads_only = self.channel->reads_only != 0;
     context->refused = false;
     context->load_state = child_load_state;
+    lambda__reads_clear(&context->reads);
     atomic_store(&notes.running, true);
     pthread_mutex_lock(&notes.lock);
     note_dropped();

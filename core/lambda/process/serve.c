@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/lambda/effects/effects__.h"
+#include "core/lambda/effects/totals__.h"
 #include "core/lambda/process/loans__.h"
 #include "core/lambda/process/process__.h"
 #include "core/lambda/resources/resources__.h"
@@ -183,7 +184,7 @@ static int read_one(struct serving *self, const struct channel_request *request,
 {
     const struct sluice_host *host = &lambda__host_interface;
     struct sluice_lambda_object object;
-    int result = request->operation == CHANNEL_GET ? host->get(self->context, key, &object)
+    int result = request->operation == CHANNEL_GET ? lambda__totals_get(self->context, key, &object)
                  : request->operation == CHANNEL_GET_VERSION
                      ? host->get_version(self->context, key, request->number, &object)
                      : host->get_at(self->context, key, request->number, &object);

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/crc.h"
 #include "core/base/text.h"
 #include "core/lambda/delivery/delivery__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/effects/effects__.h"
+#include "core/lambda/effects/totals__.h"
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/run/copies__.h"
 #include "core/lambda/run/evidence__.h"
@@ -21,8 +21,7 @@
 #include "protocol/stored_type.h"
 #include "protocol/wire.h"
 
-/* Drops the leading slash that the store ignores. False for what is no key. */
-static bool key_good(const char **key, size_t *size)
+bool lambda__key_good(const char **key, size_t *size)
 {
     if (*key == NULL)
         return false;
@@ -115,7 +114,7 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
 {
     memset(out, 0, sizeof(*out));
     size_t size;
-    if (!key_good(&key, &size))
+    if (!lambda__key_good(&key, &size))
         return SLUICE_LAMBDA_INVALID;
     if (!lambda__permit(self, PERMISSION_READ, key, size))
         return SLUICE_LAMBDA_FORBIDDEN;
@@ -150,34 +149,14 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
     return result == 0 && out->deleted ? SLUICE_LAMBDA_NOT_FOUND : result;
 }
 
-static uint64_t key_hash(const char *key)
+int lambda__read_at(struct sluice_context *self, const char *key, uint64_t at, struct sluice_lambda_object *out)
 {
-    size_t size = strlen(key);
-    return (uint64_t)size << 32 | crc32c(key, size);
-}
-
-void lambda__effects_match_reads(struct sluice_context *self)
-{
-    unsigned count = self->read_count < LAMBDA__READS ? self->read_count : LAMBDA__READS;
-    for (struct lambda__effect *effect = self->outbox.first; effect != NULL; effect = effect->next) {
-        uint64_t hash = key_hash(effect->key);
-        for (unsigned i = 0; i < count; i++) {
-            if (self->reads[i].key_hash != hash)
-                continue;
-            effect->was_read = !effect->remove && effect->codec == 0 && (effect->flags & ~WIRE_OBJECT_TIME) == 0;
-            effect->read_version = self->reads[i].version;
-            self->reads[i].key_hash = 0; /* a later put of the run follows its own */
-        }
-    }
+    return read_one(self, key, 0, at, out);
 }
 
 static int context_get(struct sluice_context *self, const char *key, struct sluice_lambda_object *out)
 {
-    int result = read_one(self, key, 0, self->call.at, out);
-    if (result == 0 || result == SLUICE_LAMBDA_NOT_FOUND)
-        self->reads[self->read_count++ % LAMBDA__READS] =
-            (struct lambda__read){.key_hash = key_hash(key + (*key == '/')), .version = out->version};
-    return result;
+    return lambda__rewrites_get(self, key, lambda__totals_get, out);
 }
 
 static int context_get_version(struct sluice_context *self, const char *key, uint64_t version,
@@ -290,7 +269,7 @@ static int context_history(struct sluice_context *self, const char *key, uint32_
                            sluice_visit visit, void *arg)
 {
     size_t size;
-    if (visit == NULL || !key_good(&key, &size))
+    if (visit == NULL || !lambda__key_good(&key, &size))
         return SLUICE_LAMBDA_INVALID;
     if (!lambda__permit(self, PERMISSION_READ, key, size))
         return SLUICE_LAMBDA_FORBIDDEN;
@@ -320,7 +299,7 @@ static int context_snapshot_at(struct sluice_context *self, const char *const *k
         return SLUICE_LAMBDA_MEMORY;
     for (size_t i = 0; i < count; i++) {
         names[i] = keys[i];
-        if (!key_good(&names[i], &sizes[i]))
+        if (!lambda__key_good(&names[i], &sizes[i]))
             return SLUICE_LAMBDA_INVALID;
         if (!lambda__permit(self, PERMISSION_READ, names[i], sizes[i]))
             return SLUICE_LAMBDA_FORBIDDEN;
@@ -395,7 +374,7 @@ int lambda__effect_add(struct sluice_context *self, const struct lambda__effect 
                  key == NULL ? "" : key, (unsigned long long)given->value_size);
         return SLUICE_LAMBDA_INVALID;
     }
-    if (!key_good(&key, &key_size) || text_prefix_holds("_sluice", 7, key, key_size) || !options_good(given) ||
+    if (!lambda__key_good(&key, &key_size) || text_prefix_holds("_sluice", 7, key, key_size) || !options_good(given) ||
         (given->value == NULL && given->value_size > 0))
         return SLUICE_LAMBDA_INVALID;
     if (!lambda__permit(self, PERMISSION_WRITE, key, key_size))
@@ -446,17 +425,26 @@ int lambda__effect_add(struct sluice_context *self, const struct lambda__effect 
     return 0;
 }
 
+/* The handler's own write, unlike one that is taken from another process. */
+static int write_add(struct sluice_context *self, const struct lambda__effect *effect, const char *labels)
+{
+    const int result = lambda__effect_add(self, effect, labels);
+    if (result == 0)
+        lambda__rewrites_mark(self);
+    return result;
+}
+
 static int context_put(struct sluice_context *self, const char *key, const void *value, uint64_t size,
                        const char *content_type)
 {
-    return lambda__effect_add(
+    return write_add(
         self, &(struct lambda__effect){.key = key, .value = value, .value_size = size, .content_type = content_type},
         NULL);
 }
 
 static int context_remove(struct sluice_context *self, const char *key)
 {
-    return lambda__effect_add(self, &(struct lambda__effect){.key = key, .remove = true}, NULL);
+    return write_add(self, &(struct lambda__effect){.key = key, .remove = true}, NULL);
 }
 
 static int context_trigger(struct sluice_context *self, const char *key, const void *value, uint64_t size,
@@ -496,7 +484,7 @@ static int context_write(struct sluice_context *self, const struct sluice_lambda
         .if_version = write->if_version,
         .object_time = write->object_time_ns,
     };
-    return lambda__effect_add(self, &effect, write->labels);
+    return write_add(self, &effect, write->labels);
 }
 
 static void context_log(struct sluice_context *self, const char *format, ...)

@@ -187,7 +187,7 @@ bool lambda__retry_superseded(struct sluice_context *context, const struct lambd
     struct sluice_lambda_object newest = {0};
     if (!parked_is_automatic(note) || key == NULL || json_object_get(note, "marks") != NULL)
         return false;
-    const int result = lambda__host_interface.get(context, key, &newest);
+    const int result = lambda__host_interface.get_at(context, key, context->call.at, &newest);
     context->error[0] = '\0';
     return (result == 0 || (result == SLUICE_LAMBDA_NOT_FOUND && newest.deleted)) &&
            newest.time_ns > (uint64_t)json_integer_value(json_object_get(note, "time_ns"));

@@ -20,6 +20,22 @@ struct lambda__kept {
     struct lambda__arena arena;
     struct lambda__owned *owned;
 };
+/* What a run's plain gets have returned; see effects/rewrites.c. */
+constexpr unsigned LAMBDA__READS = 32;
+struct lambda__reads {
+    const struct lambda__reads *earlier; /* full, in the outbox's arena */
+    unsigned count;
+    bool rewrites; /* an effect has `was_read` */
+    struct lambda__read {
+        uint64_t key_hash, version;
+    } items[LAMBDA__READS];
+};
+static inline void lambda__reads_clear(struct lambda__reads *self)
+{
+    self->earlier = NULL;
+    self->count = 0;
+    self->rewrites = false;
+}
 struct sluice_context {
     struct lambda_host *host;
     struct lambda_feed *feed;
@@ -49,10 +65,7 @@ struct sluice_context {
     bool repeats;               /* the run is discarded and repeated, as after a conflict */
     bool timer_void;            /* its timer was changed after it had fired */
     uint64_t timers_before;     /* timers that were due before this time must run first */
-    struct lambda__read {
-        uint64_t key_hash, version;
-    } reads[LAMBDA__READS]; /* round */
-    unsigned read_count;
+    struct lambda__reads reads;
     struct lambda__run *run; /* NULL in a sandboxed process */
     struct resource__entry *resources[LAMBDA__RESOURCES_MAX];
     unsigned resource_count;

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "core/lambda/effects/effects__.h"
+#include "core/lambda/effects/totals__.h"
 #include "core/lambda/process/process__.h"
 #include "core/lambda/remote/nodes__.h"
 #include "core/lambda/resources/resources__.h"
@@ -91,7 +92,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->event = &view;
     context->load_state = lambda__state_load;
     context->reloads_state = run->reloads_state;
-    context->read_count = 0;
+    lambda__reads_clear(&context->reads);
     context->run = run;
     context->join = (struct lambda__join){0};
     context->last_read_final = false;
@@ -162,8 +163,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         return false;
     if (event->lambda->options.cut != LAMBDA_CUT_ORIGIN && atomic_load(&host->delivery.level) >= COUNTS_LATE_LEVEL)
         lambda__members_date(context);
-    if (context->read_count > 0)
-        lambda__effects_match_reads(context);
+    if (!context->repeats && !lambda__totals_protect(context))
+        return false;
     lambda__evidence_open(context, event);
     run->ended_ns = clock_monotonic_ns();
     uint64_t took = run->ended_ns - run->started_ns;

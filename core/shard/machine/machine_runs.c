@@ -145,10 +145,12 @@ static enum sluice_status admit_checks(struct machine *self, const struct wire_r
 {
     const struct wire_check *check = wire_run_checks(run);
     for (uint32_t i = 0; i < run->check_count; i++, check = wire_check_next(check)) {
+        const struct slice key = {wire_check_key(check), check->key_size};
         struct version latest = {0};
-        enum sluice_status status =
-            versions_latest(self->versions, (struct slice){wire_check_key(check), check->key_size}, false, &latest);
-        if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
+        enum sluice_status status = versions_latest(self->versions, key, false, &latest);
+        if (status == SLUICE_OK)
+            status = versions_to_current(self->versions, key, false, &latest);
+        if (status != SLUICE_OK && status != SLUICE_NOT_FOUND && status != SLUICE_GONE)
             return status;
         uint64_t version = status == SLUICE_OK ? latest.version : 0;
         if (status == SLUICE_OK)

@@ -18,6 +18,7 @@
 #include "protocol/bulk.h"
 #include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/run_request.h"
+#include "protocol/lambda/total.h"
 #include "protocol/lambda/waiting.h"
 #include "protocol/stored_type.h"
 
@@ -82,7 +83,8 @@ static bool all_owned(struct replica *self, const struct wire_command *command)
         return true;
     while (wire_operation_next(command, &offset, &view))
         if (!self->host->env.owns(self->host->env.arg, self->group, view.key, view.operation->key_size) &&
-            !resume_is_key(view.key, view.operation->key_size))
+            !resume_is_key(view.key, view.operation->key_size) &&
+            !text_prefix_holds(TOTAL_STOPS, strlen(TOTAL_STOPS), view.key, view.operation->key_size))
             return false;
     return true;
 }

@@ -7,6 +7,7 @@
 #include "core/base/pattern.h"
 #include "node/lambda/backfill/replacer__.h"
 #include "protocol/lambda/timer_head.h"
+#include "protocol/lambda/total.h"
 #include "protocol/map/timing.h"
 
 #define PAUSES_MAX 12U              /* between two looks at a long run */
@@ -195,7 +196,9 @@ static bool note_found(void *arg, const struct sluice_object *object)
 static enum sluice_status check_state(struct replacer *self)
 {
     bool found = false;
-    const enum sluice_status status = list_state(self, self->lambda, LAMBDA__STATE_USER, note_found, &found);
+    enum sluice_status status = list_state(self, self->lambda, LAMBDA__STATE_USER, note_found, &found);
+    if (status == SLUICE_OK && !found)
+        status = list_state(self, self->lambda, LAMBDA__STATE_TOTAL, note_found, &found);
     if (status != SLUICE_OK || !found)
         return status;
     return replacer__refuse(self, "it keeps state, which has seen the earlier events and cannot be rewound; to start "

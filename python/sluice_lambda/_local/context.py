@@ -88,6 +88,7 @@ class Context:
         self._selected = event.object
         self._relative_clock = event.cut.origin.object_time_ns < _conversions.WRONG_UNIT.stop
         self.state = State(self, state)
+        self._got: dict[str, tuple[int, int]] = {}  # the version of a key's first plain get, and the number of writes before it
 
     def _check_usable(self) -> None:
         if self._thread != threading.get_ident():
@@ -124,7 +125,20 @@ class Context:
         return found
 
     def get(self, key: str, **instant: Any) -> Any:
-        return _queries.get(self, key, **instant) if "event_time" in instant else self._get_committed(key, **instant)
+        if "event_time" in instant:
+            return _queries.get(self, key, **instant)
+        found = self._get_committed(key, **instant)
+        return found if instant.get("version") or instant.get("at") is not None else self._rewritten(key.removeprefix("/"), found)
+
+    def _rewritten(self, key: str, found: Object | None) -> Object | None:
+        """A plain get returns the run's own write of a key that it had read."""
+        version, before = self._got.setdefault(key, (found.version if found else 0, len(self._run.writes)))
+        writes = [each for each in self._run.writes[before:] if each.key == key and each.kind != "trigger"]
+        if not writes or (last := writes[-1]).kind == "patch" or last.if_version or last.if_absent:
+            return found
+        facts = {"key": key, "version": version + len(writes), "time_ns": self._cut.until, "size": len(last.value or b""),
+                 "object_time_ns": last.object_time_ns or self._cut.until, "content_type": last.content_type}
+        return None if last.kind == "remove" else Object(facts, last.value)
 
     def _get_committed(self, key: str, *, version: int = 0, at: Any = None) -> Object | None:
         with self._access("get", key) as key:

@@ -1,6 +1,6 @@
 /* The simulator's handler: each run has a random ID, and writes one to three effects to random shards. Every value
- * names its run, so the end of a simulation shows whether two runs of an event were mixed. With state, it counts its
- * runs. */
+ * names its run, so the end of a simulation shows whether two runs of an event were mixed. With state or a total, it
+ * counts its runs. */
 #include "tests/sim/lambda/lambdas.h"
 
 #include <stdio.h>
@@ -81,6 +81,18 @@ static bool read_known(struct sim_worker *worker, struct slice key)
     return true;
 }
 
+/* A total is read from the line's results, or else from the store. */
+static bool read_ahead(struct sim_worker *worker, const char *key)
+{
+    const struct lambda__outbox *outbox = NULL;
+    const struct lambda__effect *write = lambda__write_ahead(worker->run.event, key, &outbox);
+    if (write == NULL)
+        return false;
+    worker->unread = !write->was_read;
+    worker->result.counter_version = write->read_version + 1;
+    return true;
+}
+
 void sim_run_begin(struct sim_worker *worker)
 {
     struct sim_run *result = &worker->result;
@@ -91,7 +103,8 @@ void sim_run_begin(struct sim_worker *worker)
     }
     const uint32_t name = sim_delivery.state == SIM_STATE_BY_KEY ? key_of(worker->run.event->text) : 0;
     const size_t size = (size_t)snprintf(result->state_key, sizeof(result->state_key), "outcount%u", name);
-    if (read_known(worker, (struct slice){result->state_key, size})) {
+    if (sim_delivery.total ? read_ahead(worker, result->state_key)
+                           : read_known(worker, (struct slice){result->state_key, size})) {
         compute(worker);
         return;
     }
@@ -232,6 +245,17 @@ void sim_run_outbox(const struct sim_run *run, struct lambda__outbox *out)
     out->states->read_version = run->counter_version;
     out->states->changed = true;
     out->state_count = 1;
+    if (!sim_delivery.total)
+        return;
+    struct lambda__effect *total = effect_of(out, run->state_key, counter);
+    char name[sizeof(TOTAL_STOPS) + sizeof(run->state_key)];
+    total->was_read = true;
+    total->read_version = run->counter_version;
+    total->next = out->first;
+    out->first = total;
+    out->states->key = lambda__arena_text(&out->arena, &(char){LAMBDA__STATE_DIRECT}, 1);
+    out->states->stored =
+        lambda__arena_text(&out->arena, name, (size_t)snprintf(name, sizeof(name), TOTAL_STOPS "/%s", run->state_key));
 }
 
 void sim_run_end(struct sim_worker *worker, struct lambda__outbox *outbox)

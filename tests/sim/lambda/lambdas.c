@@ -35,6 +35,7 @@ void sim_lambda_draw(void)
     self->deterministic = !self->latest && self->batch == 0 && one_in(4);
     if (!self->deterministic && one_in(2))
         self->state = self->batch != 0 || one_in(2) ? SIM_SHARED_STATE : SIM_STATE_BY_KEY;
+    self->total = self->state != SIM_NO_STATE && self->batch == 0 && sim.seed % 5 < 2;
     self->lateness_ms = one_in(6) ? 30 : 0;
     self->tracked = self->lateness_ms != 0 && sim.seed % 2 == 0;
     self->records = sim.seed % 4 == 1;
@@ -55,11 +56,12 @@ void sim_lambda_draw(void)
         self->backfill = backfill_split(1, SIM_EPOCH_NS + random_below(&sim.random, 4 * NS_PER_S));
         self->backfill.started_ns += one_in(2);
     }
-    sim_say("lambda: order %d, latest %d, batch %u, state %d, deterministic %d, placed %d, fails %d, upgrades %d, "
+    sim_say("lambda: order %d, latest %d, batch %u, state %d, total %d, deterministic %d, placed %d, fails %d, "
+            "upgrades %d, "
             "checkpoints %d, lateness %u, reorders %d, canaries %d, internal %d, backfill %d",
-            self->order, self->latest, self->batch, self->state, self->deterministic, self->placed, self->fails,
-            self->upgrades, self->checkpoints, self->lateness_ms, self->reorders, self->canaries, self->internal,
-            self->backfill.started_ns != 0);
+            self->order, self->latest, self->batch, self->state, self->total, self->deterministic, self->placed,
+            self->fails, self->upgrades, self->checkpoints, self->lateness_ms, self->reorders, self->canaries,
+            self->internal, self->backfill.started_ns != 0);
 }
 
 uint64_t sim_run_feed(uint32_t group)

@@ -38,6 +38,7 @@ struct sim_delivery {
     enum { SIM_NO_STATE, SIM_SHARED_STATE, SIM_STATE_BY_KEY } state;
     uint32_t batch, batch_ms, lateness_ms, queue_events;
     bool latest, deterministic, placed, network;
+    bool total;                     /* its state is a direct total instead: the run's first write */
     bool fails;                     /* some runs fail once, some always, and some do not return in time */
     bool upgrades;                  /* now and then a node puts another version into service */
     bool reorders;                  /* that version may have a stricter order than `order` */

@@ -73,6 +73,12 @@ def both(store, key, tmp_path):
     store.delete_lambda(key)
 
 
+def test_a_get_returns_the_own_put_of_a_key_that_the_run_had_read(both):
+    both.deploy()
+    assert both.ask("c.get(P + '/n')", "c.put(P + '/n', 7), c.put(P + '/blind', 8)", "c.get(P + '/n').decode(), c.get(P + '/blind')",
+                    "c.remove(P + '/n'), c.get(P + '/n')") == [None, [None, None], [7, None], [None, None]]
+
+
 @pytest.mark.parametrize("cut", ["event", "origin"])
 def test_reads_at_a_cut_that_later_writes_have_passed(both, store, key, cut):
     dice = random.Random(f"{os.environ.get('SLUICE_SEED', 1)} {cut}")

@@ -24,7 +24,7 @@ def run(event, context):
     if C.get("broken"):
         raise RuntimeError("broken")
     seen = json.loads(bytes(event.value))
-    note = context.get(C["note"])
+    note = context.get(C["note"], at=event.time_ns)  # a plain get would make it a total
     seen.append({"setting": bytes(context.get(C["setting"]).value).decode(), "object_time": event.object_time_ns,
                  "note": note and bytes(note.value).decode()})
     item = event.key.removeprefix(C["from"])

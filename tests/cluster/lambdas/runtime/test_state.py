@@ -1,4 +1,4 @@
-"""context.state, patches, conditional puts, and the warning for a lost update."""
+"""context.state, patches and conditional puts."""
 
 import collections
 import subprocess
@@ -202,16 +202,3 @@ def test_patches_conditions_and_event_times(do):
     assert keys(do.cluster, "log") == []
     assert "append, merge, zstd or custom" in do("context.patch('doc', 'x', 'json')")
     assert "above 0" in do("context.put('doc', 'x', event_time=-1)")
-
-
-@pytest.mark.deep
-def test_overwriting_a_newer_version_than_was_read_is_counted_and_explained(do):
-    do("context.get('plain'), context.put('plain', '1'), context.put('plain', '2')")
-    do("context.get('plain'), context.put('plain', '3')")
-    assert settled(do.cluster, "script")["stale_writes"] == 0
-    do.cluster.http().put("do/slow", b"context.get('plain'), __import__('time').sleep(2), context.put('plain', 'lost update')")
-    do.cluster.http().put("plain", b"newer")
-    value(do.cluster, "did/do/slow")
-    now = settled(do.cluster, "script")
-    assert now["stale_writes"] == 1
-    assert "plain" in now["last_error"] and "context.state" in now["last_error"]
