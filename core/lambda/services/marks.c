@@ -2,7 +2,7 @@
  * _exit. A file that is mapped says so to the next start, whatever the end was.
  *
  * One end proves nothing, since nodes are killed for many reasons. When two in a row come upon the same event, it is
- * taken for the cause. */
+ * taken for the cause. A load takes longer and follows each start, so it needs more. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,8 +12,9 @@
 #include "core/base/log/log.h"
 #include "core/lambda/run/crash__.h"
 
-#define THREADS_MAX 256u
-#define ENDS_MAX    2u
+#define THREADS_MAX   256u
+#define ENDS_MAX      2u
+#define LOAD_ENDS_MAX 5u
 
 struct marks {
     struct lambda__at_work running[THREADS_MAX]; /* by thread */
@@ -38,12 +39,17 @@ static void judge(struct lambda_host *host, struct marks *marks)
         for (size_t k = 0; k < THREADS_MAX && ran; k++)
             if (same(last, &marks->before[k]))
                 last->ends = marks->before[k].ends + 1;
-        if (last->ends < ENDS_MAX || host->crashed[0] != '\0')
+        const bool loads = last->shard == 0;
+        if (last->ends < (loads ? LOAD_ENDS_MAX : ENDS_MAX) || host->crashed[0] != '\0')
             continue;
         snprintf(host->crashed, sizeof(host->crashed), "%s %llu", last->name, (unsigned long long)last->version);
-        snprintf(host->crash_words, sizeof(host->crash_words),
-                 "the process ended %u times in the callback for revision %llu of shard %u", last->ends,
-                 (unsigned long long)last->revision, last->shard);
+        if (loads)
+            snprintf(host->crash_words, sizeof(host->crash_words),
+                     "the process ended %u times while the lambda was loading", last->ends);
+        else
+            snprintf(host->crash_words, sizeof(host->crash_words),
+                     "the process ended %u times in the callback for revision %llu of shard %u", last->ends,
+                     (unsigned long long)last->revision, last->shard);
         last->ends = 0; /* it is told to run again, or does not */
     }
     memcpy(marks->before, marks->running, sizeof(marks->before));

@@ -1,12 +1,13 @@
 """Lambdas that crash in the node's own process: one node starts again, the others keep out of it, and the version is not run until somebody says so."""
 
 import os
+import signal
 import time
 
 import pytest
 from farm import LOOP_S, Farm, hostile, install, put, status
 from harness import Cluster, free_ports
-from lambda_upload import upload_lambda
+from lambda_upload import install_lambda, upload_lambda
 from sluice_cli import start_cli
 
 
@@ -106,6 +107,39 @@ def test_a_process_that_ends_twice_over_the_same_event_is_not_ended_again():
         disabled(cluster, "the process ended 2 times in the callback for revision")
         time.sleep(1)
         assert node.running() and cluster.http().get("in/a").body == b"quit"
+
+
+SLOW_LOAD = '''
+import os, pathlib, time
+from sluice_lambda import config, on_key
+FOLDER = pathlib.Path(config()["folder"])
+while (FOLDER / "gate").exists():
+    (FOLDER / str(os.getpid())).touch()
+    time.sleep(0.01)
+on_key("in")(lambda event, context: None)
+'''
+
+
+@pytest.mark.parametrize(("kills", "blamed"), [(4, False), pytest.param(5, True, marks=pytest.mark.deep)])
+def test_a_load_is_blamed_only_for_five_kills_in_a_row(tmp_path, kills, blamed):
+    with Cluster(nodes=1) as cluster:
+        node = cluster.nodes[1]
+        install_lambda(cluster, "hostile", SLOW_LOAD, isolation="inprocess", config={"folder": str(tmp_path)}, load_timeout_ms=60000)
+        (tmp_path / "gate").touch()
+        node.kill(signal.SIGTERM)
+        for _ in range(kills):
+            node.start()
+            cluster.wait_for((tmp_path / str(node.child.pid)).exists, LOOP_S, "the lambda does not load")
+            node.kill()
+        (tmp_path / "gate").unlink()
+        node.start()
+        cluster.wait_ready(LOOP_S)
+        if blamed:
+            disabled(cluster, "the process ended 5 times while the lambda was loading")
+        else:
+            put(cluster.http(), "in", b"1", "a")
+            cluster.wait_for(lambda: status(cluster, "hostile").get("events") == 1, LOOP_S, "the lambda does not run")
+            assert "crashed" not in status(cluster, "hostile")
 
 
 def test_a_canary_that_crashes_is_dropped():
