@@ -290,7 +290,7 @@ bool sim_at_rest(void)
                 return false;
         }
     for (uint32_t group = 0; group <= sim.group_count; group++)
-        if (sim.now < sim.placement[group].changed_at + DELIVERY_NS)
+        if (sim_moving(group) || sim.now < sim.placement[group].changed_at + DELIVERY_NS)
             return false;
     return sim.now >= sim_model_changed_at() + DELIVERY_NS;
 }
