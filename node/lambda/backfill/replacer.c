@@ -201,8 +201,9 @@ static enum sluice_status check_state(struct replacer *self)
         status = list_state(self, self->lambda, LAMBDA__STATE_TOTAL, note_found, &found);
     if (status != SLUICE_OK || !found)
         return status;
-    return replacer__refuse(self, "it keeps state, which has seen the earlier events and cannot be rewound; to start "
-                                  "again, remove the lambda, withdraw its results, and upload it with --from 0");
+    return replacer__refuse(
+        self, "it keeps state or totals, which have seen the earlier events and cannot be rewound; to start "
+              "again, remove the lambda, withdraw its results, and upload it with --from 0");
 }
 
 static bool is_missing(enum sluice_status status)
