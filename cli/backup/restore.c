@@ -637,17 +637,15 @@ int cli_restore(int argc, char **argv)
         .args_doc = "FOLDER|FILE...|-",
         .doc =
             "Restores backups into an empty store with any number of nodes, which must all be up. The site then goes "
-            "on "
-            "as after a power cut at the time of the backup, with its mirrors paused. The command ends with a list of "
-            "what it left out.\v"
+            "on as after a power cut at the time of the backup, with its mirrors paused. The command ends with a list "
+            "of what it left out.\v"
             "From a folder, the latest backup is restored together with those that it continues. Files are checked "
             "before the store changes; standard input is checked block by block. A store that has data is refused, "
             "unless it holds an earlier part of the same restore: after an interruption, run the same command "
             "again. The token needs the admin role. --timeout applies to each request (default: 60 seconds).\n"
             "With --only-lambdas, an --at between two backups, or a store whose pools differ from the backup's, the "
             "command moves versions instead, without waiting events and causes. It then needs at least twice the size "
-            "of the "
-            "backups in $TMPDIR or /var/tmp.\n" CLI_TIME_DOC "Examples:\n"
+            "of the backups in $TMPDIR or /var/tmp.\n" CLI_TIME_DOC "Examples:\n"
             "  sluice restore /backups/farm\n"
             "  sluice restore --at 2026-11-23T02:40:00Z /backups/farm\n"
             "  zstdcat hour-ago.zst | sluice restore -\n" CLI_EXIT_DOC};
