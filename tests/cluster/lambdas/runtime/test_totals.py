@@ -10,7 +10,7 @@ from harness import ROOT, Cluster
 from lambda_upload import install_lambda
 from ledger import Events
 from syncs import Counted
-from totals_kit import backlog, burst, install, upto, values
+from totals_kit import PYTHON, backlog, burst, install, upto, values
 from waiting import wait_for
 
 C = """
