@@ -103,12 +103,13 @@ static bool visit(void *arg, const struct version *version)
     return self->status == SLUICE_OK;
 }
 
-/* A leader applies a write before it acknowledges it, and takes no further one in a closed store. */
+/* A leader takes no further write in a closed store. One that it has acknowledged may be only in the logs of its
+ * followers, if it has lost its memory or disk since. */
 static bool may_write(const struct replica *replica)
 {
-    return replica->paxos.role == PAXOS_LEADER &&
-           (replica->queued_count > 0 || replica->paxos.last > versions_applied(replica->versions, NULL) ||
-            patch__waiting(replica) || (replica->bodies != NULL && bodies__busy(replica)));
+    return replica->paxos.last > versions_applied(replica->versions, NULL) ||
+           (replica->paxos.role == PAXOS_LEADER && (replica->queued_count > 0 || patch__waiting(replica) ||
+                                                    (replica->bodies != NULL && bodies__busy(replica))));
 }
 
 /* AGAIN: the next request goes on where this one has stopped, unless the map has changed. */
