@@ -327,7 +327,7 @@ void sim_run_for(uint64_t span)
             sim_fail("liveness: more than %u events without faults, and no end", HEAL_EVENTS_MAX);
 }
 
-/* Is the node's volatile budget full because of idempotency keys, with no history left for retention to drop? */
+/* Is the node's volatile budget full, with idempotency keys in it, and no history left for retention to drop? */
 static bool full_of_keys(struct host *host)
 {
     const uint64_t used = host->budget.own.bytes, budget = host->options.volatile_bytes_max;
@@ -341,7 +341,7 @@ static bool full_of_keys(struct host *host)
     }
     for (const struct replica *replica = host->replicas; replica != NULL; replica = replica->next)
         keys += replica->memory_only ? dedup_bytes(replica->versions) : 0;
-    return used > budget - budget / 16 && keys > budget / 4;
+    return used > budget - budget / 16 && keys > 0;
 }
 
 #define KEY_EXPIRY_MINUTES 17
