@@ -363,13 +363,13 @@ bool influx__check(struct request *request)
     request->release = release;
     if (!read_database(self, call) || !read_precision(self, call) || !read_headers(self, request))
         return request__passed(request, false);
-    const bool backfill = service_flag(call, "backfill"), replace = service_flag(call, "replace");
+    const bool backfill = service_flag(call, "backfill");
     /* With a token for another database, a collector should keep its points until the user has corrected that. */
-    const bool token_fits = auth_reaches_into(call->subject, backfill && replace ? AUTH_ADMIN : AUTH_WRITE,
-                                              self->database, strlen(self->database));
+    const bool token_fits =
+        auth_reaches_into(call->subject, backfill ? AUTH_ADMIN : AUTH_WRITE, self->database, strlen(self->database));
     const struct bulk_options options = {.backfill = backfill,
                                          .evict = service_flag(call, "evict"),
-                                         .replace = replace,
+                                         .replace = service_flag(call, "replace"),
                                          .deferred = request->digest != NULL && digest_active(request->digest),
                                          .idempotency_key = request->headers.idempotency_key,
                                          .progressed = on_progress,

@@ -42,6 +42,7 @@ struct bulk_stream {
     bool sending, starting, has_sent;
     bool unrepeatable;       /* a record has neither an event time nor an idempotency key */
     bool has_relative_clock; /* a record's event time was a bare number of at most a second */
+    bool has_history;        /* a record was older than its pool's lateness */
     uint64_t added, stored, skipped, charged, last_time, at_ns;
     uint64_t left_out, displaced, replaced, conflicts;
     uint64_t line; /* of the next record; 0: errors name records */
@@ -249,7 +250,7 @@ static void send_next(struct bulk_stream *self)
         const struct sluice_put_many request = {.call = self->call->store,
                                                 .records = puts,
                                                 .record_count = self->first->puts.size / sizeof(*puts),
-                                                .backfill = self->options.backfill,
+                                                .backfill = self->options.backfill || self->has_history,
                                                 .idempotency_key = self->options.idempotency_key,
                                                 .idempotency_key_size = strlen(self->idempotency_key),
                                                 .position = self->stored + self->skipped,
@@ -280,10 +281,8 @@ static bool allow(struct bulk_stream *self, struct sluice_operation *put, struct
     const char *why = NULL;
     if (!service_allow_operation(call, put, call->service->options->value_bytes_max))
         return false;
-    if (self->options.backfill && self->options.replace &&
-        auth_key(call->subject, AUTH_ADMIN, put->key, put->key_size, &why) != SLUICE_OK)
-        return service_refuse(call, SLUICE_FORBIDDEN,
-                              "backfill with replace changes final readings, and needs the admin role for the key");
+    if (self->options.backfill && auth_key(call->subject, AUTH_ADMIN, put->key, put->key_size, &why) != SLUICE_OK)
+        return service_refuse(call, SLUICE_FORBIDDEN, "backfill needs the admin role for the key");
     if (!put->has_object_time)
         return true;
     /* Line protocol has its `precision` for old points, and its bare numbers are nanoseconds by definition. */
@@ -392,7 +391,7 @@ bool bulk_stream_add(struct bulk_stream *self, struct sluice_operation *put, str
     if (!allowed || !(self->last_open || open_chunk(self)) || !append(self, put) || !note_readers(self, put))
         return bulk_stream_refuse(self, self->call->status, self->call->why);
     /* An import of history is no late sensor: its response names the results that it outdates. */
-    self->options.backfill |= self->options.refused == NULL && !self->options.replace && exceeds_lateness(self, put);
+    self->has_history |= self->options.refused == NULL && !self->options.replace && exceeds_lateness(self, put);
     self->unrepeatable |= !put->has_object_time && self->options.idempotency_key == NULL;
     bulk_rate_add(&self->rate, self->call->service->client, put->key, put->key_size);
     self->last_time = put->object_time_ns;
@@ -438,9 +437,9 @@ struct sluice_answer bulk_stream_answer(struct bulk_stream *self)
     add_count(self, "displaced", self->displaced);
     add_count(self, "replaced", self->replaced);
     add_count(self, "conflicts", self->conflicts);
-    const enum outdated_cause cause = self->replaced > 0       ? OUTDATED_BY_CORRECTION
-                                      : self->options.backfill ? OUTDATED_BY_LATE_IMPORT
-                                                               : OUTDATED_BY_IMPORT;
+    const enum outdated_cause cause = self->replaced > 0                            ? OUTDATED_BY_CORRECTION
+                                      : self->options.backfill || self->has_history ? OUTDATED_BY_LATE_IMPORT
+                                                                                    : OUTDATED_BY_IMPORT;
     if (self->stored > 0 && self->advised == NULL)
         self->advised = grants_add_outdated(self->call, self->text, &self->outdated, cause);
     return (struct sluice_answer){

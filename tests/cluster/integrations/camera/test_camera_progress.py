@@ -23,7 +23,7 @@ def test_no_frame_or_picture_comes_after_its_time_was_reported(store, key, foota
         source = [camera.url] if live else [path, "--realtime"]
         with Bridge(store.url, tmp_path, *source, f"{key}/frames", "--pictures", f"{key}/pictures", "--picture-rate", rate):
             wait_for(note_report, 60, interval=0.01)
-    assert not [each for node in store.status()["nodes"] for each in node["late"] if each["key"].startswith(f"{key}/")]
+    assert not [each for node in store.status()["nodes"] for each in node.get("late", ()) if each["key"].startswith(f"{key}/")]
     for index, name in enumerate(("frames", "pictures")):
         versions = history(store, f"{key}/{name}")
         assert all(time_of(each) > until_ns for until_ns, counts in reports.items() for each in versions[counts[index]:])

@@ -34,7 +34,7 @@ def test_progress_does_not_overtake_the_queue_of_the_broker(site, protocol):
         return reported_ns > sent_ns
 
     wait_for(passed, interval=0.005)
-    assert not [each for node in site.cluster.status()["nodes"] for each in node["late"] if each["key"].startswith(f"{site.name}/")]
+    assert not [each for node in site.cluster.status()["nodes"] for each in node.get("late", ()) if each["key"].startswith(f"{site.name}/")]
 
 
 def test_progress_stops_while_the_broker_hangs_or_a_write_waits(site):

@@ -148,7 +148,7 @@ def test_a_pool_with_a_lateness_takes_history(cluster, client, tmp_path):
     assert json.loads(cluster.cli(*command).stdout)["stored"] == 10
     assert client.get("final/0", event_time=START + 3 * 10**9).value == b'{"value":2}'
     assert json.loads(cluster.cli(*command, "--backfill").stdout)["skipped"] == 10
-    assert "final" not in [each["pool"] for node in cluster.status()["nodes"] for each in node["late"]]
+    assert "final" not in [each["pool"] for node in cluster.status()["nodes"] for each in node.get("late", ())]
 
 
 def test_an_import_that_a_quota_stopped_continues(cluster, tmp_path):

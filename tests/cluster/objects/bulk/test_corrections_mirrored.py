@@ -91,7 +91,7 @@ def test_the_targets_lateness_and_a_deletion_stop_no_correction(cluster, client)
     def is_late():
         client.put("late/probe", 0, event_time=PAST)
         copied(cluster, client, "late")
-        return any(each["pool"] == "late-copy" for node in cluster.status()["nodes"] for each in node["late"])
+        return any(each["pool"] == "late-copy" for node in cluster.status()["nodes"] for each in node.get("late", ()))
 
     cluster.wait_for(is_late, 30, "the lateness does not apply")
     replace(client, "late/a", {1: 11})

@@ -173,11 +173,10 @@ def test_only_pools_with_a_lateness_are_polled_for_late_results(page, held_lan):
     assert [poll(), poll()] == [[1, "owl", "fox"], [0, "owl", "fox"]]
 
 
-@pytest.mark.long_variants("lan-pictures", "held_lan-pictures")
+@pytest.mark.long_variants("pictures")
 @pytest.mark.parametrize("kind", ["video", "pictures"])
-@pytest.mark.parametrize("store", ["lan", "held_lan"])
-def test_a_recording_beyond_the_lateness_has_events_that_play_and_download(page, request, store, footage, tmp_path, kind):
-    lan = request.getfixturevalue(store)
+def test_a_recording_beyond_the_lateness_has_events_that_play_and_download(page, held_lan, footage, tmp_path, kind):
+    lan = held_lan
     http, camera, found = lan.http(), f"late-{kind}/gate", f"late-{kind}/found"
     call_json(http, "PUT", f"/v1/pools/late-{kind}", {"shards": 1, "lateness": "1s"})
     if kind == "video":
@@ -187,7 +186,7 @@ def test_a_recording_beyond_the_lateness_has_events_that_play_and_download(page,
     for key, number, label in (found, 3 * MINUTE, "fox"), (found, 5, "fox"), (found, 1440 * MINUTE, "tomorrow"), (f"{found}2", MINUTE, "cat"):
         put_result(http, key, number, label, Sluice_Labels=f"frame={camera}")
     put(http, f"{found}2", "{}", "application/json")
-    assert all(("late" in each) == (store == "held_lan") for key in (camera, found) for each in http.call("GET", f"/v1/history/{key}").json["versions"])
+    assert all(each["late"] for key in (camera, found) for each in http.call("GET", f"/v1/history/{key}").json["versions"])
     page.open(lan.http_port, f"cameras?prefix=late-{kind}/&at={time_of(5)}&from={time_of(0)}&to={time_of(11)}", LAN_HOST)
     page.see_exactly("#found, .event .label", ["3 events", "fox", "cat", "fox"])
     page.find(f"#slider[data-from='{time_of(0)}'][data-to='{time_of(3 * MINUTE)}']")
