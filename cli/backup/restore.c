@@ -587,6 +587,8 @@ static int restore(struct restore *self)
     if (code == CLI_OK && !self->only_lambdas)
         code = end_run(self, true);
     if (code == CLI_OK && !self->only_lambdas) {
+        const uint64_t last = backup_time(restore_last(self->begins), "at_ns");
+        restore_site_know(&self->site, last, until(self, last));
         restore_site_claim_folder(&self->site);
         code = restore_pools_finish(&self->chain, self->begins,
                                     self->chain.has_waiting || restore_timers_overdue(chosen_lambdas(self)) ? &deferred
@@ -613,9 +615,9 @@ static int restore_files(struct restore *self, char *const *paths, size_t path_c
         self->chain.length = backup_links_choose(&self->common, links, count, self->at, &chain);
     if (self->chain.length > 0 && self->at == 0)
         backup_owner_name_other(&self->common, links, count, chain[0]);
-    const uint64_t latest = self->chain.length > 0 ? backup_owner_latest_beside(chain[0]) : 0;
-    if (latest > self->site.known_ns && latest > until(self, chain[self->chain.length - 1]->at))
-        self->site.known_ns = latest;
+    if (self->chain.length > 0)
+        restore_site_know(&self->site, backup_owner_latest_beside(chain[0]),
+                          until(self, chain[self->chain.length - 1]->at));
     self->chain.links = chain;
     if (self->chain.length > 0 && chain[0]->image)
         code = restore_images_in_files(&self->images, chain, self->chain.length);

@@ -30,6 +30,12 @@ long restore_site_call(const struct restore_site *self, struct restore_call call
     return status;
 }
 
+void restore_site_know(struct restore_site *self, uint64_t backup_ns, uint64_t until_ns)
+{
+    if (backup_ns > until_ns && backup_ns > self->known_ns)
+        self->known_ns = backup_ns;
+}
+
 void restore_site_claim_folder(struct restore_site *self)
 {
     char time[CLI_NUMBER_BYTES];

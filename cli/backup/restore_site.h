@@ -23,6 +23,8 @@ struct restore_site {
 int restore_site_begin(struct restore_site *self, const json_t *begins);
 /* After the versions. It continues after a failure. */
 int restore_site_finish(struct restore_site *self, const json_t *begins);
+/* Notes that the former store has a backup of `backup_ns`, for a restore that ends at `until_ns`. */
+void restore_site_know(struct restore_site *self, uint64_t backup_ns, uint64_t until_ns);
 /* Once the store has all versions: lets it take over its folder, if the restore has gone back in time. */
 void restore_site_claim_folder(struct restore_site *self);
 void restore_site_omit(struct restore_site *self, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -110,6 +110,7 @@ int restore_images_in_files(struct restore_images *self, const struct backup_lin
     } else if (self->only_lambdas) {
         code = extract_versions(self, &chain, "--only-lambdas takes a part of the site");
     } else if (at != 0 && at != backup_time(image_chain_last(&chain), "at_ns")) {
+        restore_site_know(self->site, backup_time(image_chain_last(&chain), "at_ns"), at);
         code = extract_versions(self, &chain, "--at is not the time of a backup");
     } else {
         code = load_chain(self, &chain);

@@ -137,17 +137,21 @@ class Site:
         files = [each.file for each in [*backup.chain, backup]]
         target = self.stack.enter_context(Store(options=OPTIONS))
         stream = b"".join(file.read_bytes() for file in files)
+        succeeds = True  # the restored store takes over the folder
         if latest:
             done = target.run("restore", self.folder)
         elif self.draw.random() < 0.3 and b'"replaced","pool":""' not in stream:
             done = target.run("restore", "--at", at, "-", data=stream)
+            succeeds = backup is self.backups[-1] and not any(at <= each.at for each in backup.chain)
         else:
             done = target.run("restore", "--at", at, *files)
         lacking = {name.strip("/") for name in re.findall(r'pool "(.*)" may lack', done.stderr.decode())}
         assert done.returncode == (3 if lacking else 0) and not (lacking and (at == backup.at or not self.lossy)), done.stderr
         self.compare(target, backup, at, lacking)
         self.counts["restores"] += 1
-        if self.draw.random() < 0.5 and not lacking:
+        if not succeeds:
+            assert b"the backups of another store" in target.run("backup", self.folder).stderr
+        if self.draw.random() < 0.5 and not lacking and succeeds:
             self.store, target = target, self.store
             self.versions = {key: [v for v in history if v.time <= at] for key, history in backup.versions.items()}
             self.pools, self.created, self.broken = self.store.pools(), dict(backup.created), True

@@ -78,6 +78,18 @@ def test_a_chain_ages_while_the_stores_clock_is_ahead(tmp_path):
     assert kinds(folder) == ["full", "incremental", "full"]
 
 
+def test_a_stream_that_is_restored_to_a_time_in_its_last_backup_takes_over_the_folder(tmp_path, backup_kind):
+    with Store() as original, Store() as successor:
+        original.put("gate", "good")
+        original.backup(*backup_kind, tmp_path)
+        between = original.put("fence", "good")["time_ns"]
+        original.put("gate", "mistake")
+        original.backup(*backup_kind, "--since", tmp_path, tmp_path)
+        successor.works("restore", "--at", between, "-", data=b"".join(each.read_bytes() for each in sorted(tmp_path.glob("*.sluice"))))
+        assert successor.contents() == {"gate": "good", "fence": "good"}
+        successor.works("backup", *backup_kind, tmp_path)
+
+
 @pytest.mark.parametrize("way", ["at", "file"])
 def test_a_restore_that_goes_back_takes_over_the_folder_as_it_was_then(tmp_path, backup_kind, way):
     folder = tmp_path / "backups"
