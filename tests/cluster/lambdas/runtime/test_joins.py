@@ -249,7 +249,7 @@ name = config()["name"]
 def join(frame, context):
     door, t = context.tensor(f"{name}/sensors/door", clock="event", dtype=float), frame.object_time_ns
     context.put(f"{name}/out/1", [float(door[t]), door[:t + 1].numpy().tolist(), context.last_read_final(),
-                                  context.tensor(f"{name}/sensors/door", dtype=float).numpy().tolist()])
+                                  context.tensor(f"{name}/sensors/door", clock="commit", dtype=float).numpy().tolist()])
 """
 
 

@@ -87,7 +87,7 @@ def test_all_stages_see_the_origins_setting_and_event_time(cluster, isolation):
 def test_a_replay_keeps_the_origin(cluster):
     name, client = fresh_name(), cluster.http()
     first, second = f"{name}-1", f"{name}-2"
-    install_lambda(cluster, first, STAGE, config=stage_config(name, "a", "b"))  # without the option, it passes on no event time
+    install_lambda(cluster, first, STAGE, config=stage_config(name, "a", "b"))
     install_lambda(cluster, second, STAGE, cut="origin", config={**stage_config(name, "b", "c"), "broken": True})
     act(cluster, first, "disable")
     put(client, f"{name}/setting", "old")
@@ -100,7 +100,7 @@ def test_a_replay_keeps_the_origin(cluster):
     cluster.wait_for(lambda: client.get(f"{name}/c/x").status == 200, PATIENCE_S, "the event is not replayed")
     seen = json.loads(client.get(f"{name}/c/x").body)
     assert (seen[1]["setting"], seen[1]["note"]) == ("old", "x")
-    assert seen[1]["object_time"] != T0
+    assert seen[1]["object_time"] == T0
     assert int(client.call("GET", f"/v1/objects?prefix={name}/c/x").json["objects"][0]["object_time_ns"]) == T0
 
 

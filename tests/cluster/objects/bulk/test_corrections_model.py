@@ -156,14 +156,14 @@ class Run:
             tensor = self.client.tensor(KEY, clock="event", at=cut, decode=decode)
             assert [int(each) for each in tensor] == ordered.value.tolist()
             assert tensor.times.view("int64").tolist() == ordered.time.tolist()
-        assert sorted(numpy.asarray(self.client.tensor(KEY, at=cut)).tolist()) == sorted(rows.value)
+        assert sorted(numpy.asarray(self.client.tensor(KEY, clock="commit", at=cut)).tolist()) == sorted(rows.value)
 
     def check_all(self):
         for each in [*self.random.sample(self.cuts, min(5, len(self.cuts))), self.cuts[-1]]:
             self.check(*each)
         for count in () if self.trimmed else (3, 30):
             states = {cut: current.value for cut, _, current in self.cuts[-count:] if current}
-            assert numpy.asarray(self.client.tensor(KEY).at(list(states))).tolist() == list(states.values())
+            assert numpy.asarray(self.client.tensor(KEY, clock="commit").at(list(states))).tolist() == list(states.values())
         last = [each for each in self.client.history(prefix="farm/") if "sluice/backdated" not in each.labels][-1]
         assert (None if last.deleted else int(last.value)) == (self.model.current and self.model.current.value)
         rows = by_time(self.model.rows)
