@@ -413,7 +413,10 @@ struct job {
  * the reason (too much in flight, no memory, closing). */
 void *job__create(struct sluice_client *client, size_t size, const struct sluice_call *call, sluice_done done,
                   void *arg, void (*deinit)(struct job *self));
-/* The same for what has a name; NULL: the call is about all there is. */
+/* The same for a step of another job. NULL: `done` is not called. */
+void *job__create_inner(struct sluice_client *client, size_t size, const struct sluice_call *call, sluice_done done,
+                        void *arg, void (*deinit)(struct job *self));
+/* As job__create, for what has a name; NULL: the call is about all there is. */
 void *job__create_named(struct sluice_client *client, size_t size, const struct sluice_call *call, const char *name,
                         sluice_done done, void *arg, void (*deinit)(struct job *self));
 uint64_t job__deadline(const struct sluice_client *client, const struct sluice_call *call);

@@ -56,6 +56,17 @@ void *job__create(struct sluice_client *client, size_t size, const struct sluice
     return self;
 }
 
+void *job__create_inner(struct sluice_client *client, size_t size, const struct sluice_call *call, sluice_done done,
+                        void *arg, void (*deinit)(struct job *self))
+{
+    struct job *self = job__create(client, size, call, job__nothing, NULL, deinit);
+    if (self == NULL)
+        return NULL;
+    self->done = done;
+    self->arg = arg;
+    return self;
+}
+
 void *job__create_named(struct sluice_client *client, size_t size, const struct sluice_call *call, const char *name,
                         sluice_done done, void *arg, void (*deinit)(struct job *self))
 {

@@ -291,11 +291,9 @@ void sluice_delete_prefix(struct sluice_client *client, const struct sluice_dele
 struct job *delete_prefix__start(struct sluice_client *client, const struct sluice_delete_prefix *request,
                                  sluice_done done, void *arg)
 {
-    struct delete_job *self = job__create(client, sizeof(*self), &request->call, job__nothing, NULL, delete_deinit);
+    struct delete_job *self = job__create_inner(client, sizeof(*self), &request->call, done, arg, delete_deinit);
     if (self == NULL)
         return NULL;
-    self->job.done = done;
-    self->job.arg = arg;
     begin(self, request);
     return &self->job;
 }

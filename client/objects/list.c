@@ -475,11 +475,9 @@ void sluice__site_list(struct sluice_client *client, const struct sluice_list *r
 
 struct job *list__start(struct sluice_client *client, const struct sluice_list *request, sluice_done done, void *arg)
 {
-    struct list_job *self = job__create(client, sizeof(*self), &request->call, job__nothing, NULL, list_deinit);
+    struct list_job *self = job__create_inner(client, sizeof(*self), &request->call, done, arg, list_deinit);
     if (self == NULL)
         return NULL;
-    self->job.done = done;
-    self->job.arg = arg;
     list_begin(self, request);
     return &self->job;
 }

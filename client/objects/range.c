@@ -596,11 +596,9 @@ void sluice__mirror_range(struct sluice_client *client, const struct sluice_rang
 struct job *range__start(struct sluice_client *client, const struct sluice_range *request, const struct read_cut *cut,
                          sluice_done done, void *arg)
 {
-    struct range_job *self = job__create(client, sizeof(*self), &request->call, job__nothing, NULL, range_deinit);
+    struct range_job *self = job__create_inner(client, sizeof(*self), &request->call, done, arg, range_deinit);
     if (self == NULL)
         return NULL;
-    self->job.done = done;
-    self->job.arg = arg;
     self->job.skips_purged = true;
     range_begin(self, request, cut);
     return &self->job;
