@@ -82,16 +82,17 @@ static bool has_heard(struct replica *self, const struct wire_header *header)
 
 /* Once `time` is closed, is all known here that was up to it? A restore alone adds to the past, and this replica may
  * have missed some of one. */
-static bool knows_past(struct replica *self, const struct wire_header *header, uint64_t time)
+static bool knows_past(struct replica *self, const struct wire_header *header, const struct query *query, uint64_t time)
 {
-    return !machine_restorable(self->machine, time) && (header->after <= time || has_heard(self, header));
+    return !object_time__reads_present(query) && !machine_restorable(self->machine, time) &&
+           (header->after <= time || has_heard(self, header));
 }
 
 /* Must a read that waits know that this replica still leads? */
 static bool needs_lead(struct replica *self, const struct wire_header *header, const struct query *query)
 {
     uint64_t time;
-    return !timed_read(self, header, query, &time) || !knows_past(self, header, time);
+    return !timed_read(self, header, query, &time) || !knows_past(self, header, query, time);
 }
 
 static struct host__waiting *wait_for_it(struct replica *self, void *link, const struct wire_header *header,
@@ -381,7 +382,7 @@ static enum sluice_status read_gate(struct replica *self, const struct wire_head
     bool timed = timed_read(self, header, query, &time);
     if (timed && !replica__closed(self, time))
         return leads ? SLUICE_AGAIN : SLUICE_NOT_LEADER;
-    if (timed ? knows_past(self, header, time) : stable && has_heard(self, header) && !is_refilling(self))
+    if (timed ? knows_past(self, header, query, time) : stable && has_heard(self, header) && !is_refilling(self))
         return SLUICE_OK;
     /* Only a read that misses nothing will do: who leads may have been replaced and not have heard of it. */
     if (!leads)

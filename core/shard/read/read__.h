@@ -72,6 +72,8 @@ struct host__reader {
 };
 
 /* read_object_time.c: queries by the object clock. */
+/* Does it name no commit timestamp? It must then see every acknowledged write, because a late one counts too. */
+bool object_time__reads_present(const struct query *query);
 /* Must a platform time be closed before this one is answered? False: it is answered like one without a time. */
 bool object_time__waits(struct replica *self, const struct wire_header *header, const struct query *query,
                         uint64_t *closed);

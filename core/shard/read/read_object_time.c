@@ -1,5 +1,5 @@
-/* Reads by the object clock. What it shows at a time is fixed once nothing that is still to come can be put there; the
- * pool's lateness tells when that is. Until then the answer is what is known, and says that it may change. */
+/* Reads by the object clock. What it shows at a time is fixed once only a late write can be put there; the pool's
+ * lateness tells when that is. Until then the answer is what is known, and says that it may change. */
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_timing.h"
 #include "core/shard/read/read__.h"
@@ -19,6 +19,11 @@ static uint64_t as_of(const struct query *query)
     if (!query_has_span(query))
         return query->known;
     return query->timed ? query->at : UINT64_MAX;
+}
+
+bool object_time__reads_present(const struct query *query)
+{
+    return query->by_event_time && as_of(query) == UINT64_MAX;
 }
 
 static uint64_t fixed_at(const struct replica *self, const struct query *query, uint64_t until)
