@@ -638,7 +638,7 @@ paths:
         - $ref: "#/components/parameters/StepGaps"
         - $ref: "#/components/parameters/StepLimit"
         - $ref: "#/components/parameters/Member"
-        - $ref: "#/components/parameters/Clock"
+        - $ref: "#/components/parameters/StepClock"
         - $ref: "#/components/parameters/SeriesFrom"
         - $ref: "#/components/parameters/SeriesTo"
         - $ref: "#/components/parameters/SeriesAt"
@@ -682,7 +682,7 @@ paths:
         - $ref: "#/components/parameters/StepGaps"
         - $ref: "#/components/parameters/StepLimit"
         - $ref: "#/components/parameters/Member"
-        - $ref: "#/components/parameters/Clock"
+        - $ref: "#/components/parameters/StepClock"
         - $ref: "#/components/parameters/SeriesFrom"
         - $ref: "#/components/parameters/SeriesTo"
         - $ref: "#/components/parameters/SeriesAt"
@@ -2963,15 +2963,11 @@ paths:
                         late:
                           description: "The pools, at most 64, in which the node has committed late readings as a leader since its start."
                           type: array
-                          items:
-                            type: object
-                            required: [pool, count, key, late_by_ms, age_ms]
-                            properties:
-                              pool: {type: string}
-                              count: {type: integer}
-                              key: {description: Of the last late reading., type: string}
-                              late_by_ms: {description: From its event time to its commit., type: integer}
-                              age_ms: {description: Since its commit., type: integer}
+                          items: {$ref: "#/components/schemas/LateReadings"}
+                        behind:
+                          description: "Likewise for readings that are backdated one after another, at the pace of their event times."
+                          type: array
+                          items: {$ref: "#/components/schemas/LateReadings"}
                         scrub: {$ref: "#/components/schemas/NodeScrub"}
                         not_ready: {description: Why the node is not ready; absent if it is., type: string}
                         clock:
@@ -3377,6 +3373,7 @@ components:
     Version: {name: version, in: query, description: Read this version., schema: {type: integer, minimum: 1}}
     At: {name: at, in: query, description: Read the latest version whose commit timestamp is at or before this time. Waits until the time is closed., schema: {$ref: "#/components/schemas/TimeText"}}
     Clock: {name: clock, in: query, description: "The clock that times refer to: `commit` or `platform` (commit timestamp), or `event` or `object` (event time; the default time is now). A read by event time does not wait, and `Sluice-Closed` says whether its result is final.", schema: {enum: [platform, object, commit, event], default: platform}}
+    StepClock: {name: clock, in: query, description: "The clock of the steps and of `from`, `to` and `origin`: `event` or `object` (event time), or `commit` or `platform` (commit timestamp). The default is event time, but commit timestamps for `application/octet-stream`.", schema: {enum: [platform, object, commit, event]}}
     AtClock: {name: clock, in: query, description: "The clock that `at` refers to: `commit` or `platform` (commit timestamp), `event` or `object` (event time; the default time is now) or `source` (commit timestamp at a mirror's source). A read by event time does not wait, and `Sluice-Closed` says whether its result is final. A listing by source time takes no delimiter.", schema: {enum: [platform, object, source, commit, event], default: platform}}
     Member: {name: member, in: query, description: "A member of JSON values: its name, or a JSON pointer such as `/air/celsius`. The default is the value itself.", schema: {type: string, maxLength: 255}}
     SeriesFrom: {name: from, in: query, description: Inclusive start time. The default is all that is retained., schema: {$ref: "#/components/schemas/TimeText"}}
@@ -3628,6 +3625,15 @@ components:
       required: [nodes]
       properties:
         nodes: {type: array, items: {$ref: "#/components/schemas/NodeScrub"}}
+    LateReadings:
+      type: object
+      required: [pool, count, key, late_by_ms, age_ms]
+      properties:
+        pool: {type: string}
+        count: {type: integer}
+        key: {description: Of the last such reading., type: string}
+        late_by_ms: {description: From its event time to its commit., type: integer}
+        age_ms: {description: Since its commit., type: integer}
     NodeScrub:
       description: The cluster's status omits `id`, `state` and the findings.
       type: object

@@ -288,6 +288,7 @@ static void reply_status(struct node *self, struct fabric_link *link, const stru
     json_object_set_new(document, "commit", json_string(release_commit()));
     json_object_set_new(document, "activities", node_activities_json(self));
     json_object_set_new(document, "late", late_readings_json(&self->metrics.late));
+    json_object_set_new(document, "behind", late_readings_json(&self->metrics.behind));
     json_object_set_new(document, "scrub", scrub_status(self->host, false));
     json_object_set_new(document, "clock", clock_json(self));
     json_object_set_new(document, "devices", lambda_resources__devices(self));

@@ -500,8 +500,10 @@ enum sluice_status node_create(const struct node_options *options, struct node *
     self->identity.lock_fd = -1;
     self->unready = "the node is opening its data directory, or waiting for its peers' cluster";
     self->started_ns = clock_monotonic_ns();
-    self->metrics = (struct node_metrics){
-        .created_ns = self->started_ns, .late.mutex = PTHREAD_MUTEX_INITIALIZER, .mutex = PTHREAD_MUTEX_INITIALIZER};
+    self->metrics = (struct node_metrics){.created_ns = self->started_ns,
+                                          .late.mutex = PTHREAD_MUTEX_INITIALIZER,
+                                          .behind.mutex = PTHREAD_MUTEX_INITIALIZER,
+                                          .mutex = PTHREAD_MUTEX_INITIALIZER};
     enum sluice_status status = copy_options(self, options);
     if (status == SLUICE_OK)
         status = check_options(self, error, error_size);
@@ -784,6 +786,7 @@ void node_destroy(struct node *self)
     members__free(self);
     activities_deinit(&self->metrics.activities);
     late_readings_deinit(&self->metrics.late);
+    late_readings_deinit(&self->metrics.behind);
     free_options(&self->options);
     free(self);
 }

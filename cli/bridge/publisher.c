@@ -6,6 +6,7 @@
 #include "cli/bridge/payload.h"
 #include "cli/bridge/store.h"
 #include "cli/bridge/topic.h"
+#include "protocol/event_time/backdated.h"
 
 #define VALUE_MIB_MAX   64
 #define CONNECTIONS_MAX 5              /* closing the connection can be a broker's only way to refuse a message */
@@ -137,6 +138,8 @@ static enum change_result on_change(void *arg, const char *event, const json_t *
         bridge_fail(bridge, "the gateway sent an event without a key under %s", options->publish);
         return CHANGE_INTERRUPTED;
     }
+    if (json_object_get(json_object_get(version, "labels"), BACKDATED_LABEL) != NULL)
+        return CHANGE_IGNORED; /* a subscriber would take it for the present */
     topic_from_key(message.key + strlen(options->prefix), &message.topic);
     if (options->mqtt5)
         add_properties(options->name, event, version, &message.properties);

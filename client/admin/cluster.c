@@ -249,6 +249,7 @@ static json_t *node_json(const struct map_node *node, const struct cluster_job *
     if (activities != NULL)
         json_object_set_new(document, "activities", activities_json(&self->job, activities));
     json_object_set_new(document, "late", late_json(&self->job, json_object_get(told, "late")));
+    json_object_set_new(document, "behind", late_json(&self->job, json_object_get(told, "behind")));
     add_refill(document, self, node->id);
     if (told == NULL)
         explain_absence(document, link__peer(self->job.client, node->id));

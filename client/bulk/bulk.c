@@ -10,6 +10,7 @@
 static void deinit(struct task *task)
 {
     struct bulk *self = (struct bulk *)task;
+    bulk__merge_deinit(self);
     free(self->lanes);
     free(self->keys);
     bytes_free(&self->labels);

@@ -37,6 +37,9 @@ struct bulk_record {
     bool stored;    /* by this call */
     bool replaces;  /* it gets REPLACES_LABEL, and supersedes `ties` readings */
     bool conflicts; /* it is counted in the losses */
+    /* For merge.c. */
+    const struct sluice_operation *own; /* `put` without stored fields; NULL: that has none */
+    uint64_t merged;                    /* the number of the newest version that they come from */
 };
 
 /* Of backdated records. */
@@ -113,12 +116,16 @@ struct bulk_reader {
     size_t at, end;
     uint32_t ties;         /* versions seen so far at the event time of sorted[at] */
     bool surplus, differs; /* one of them stands for no record; it also equals none */
+    struct bytes fields;   /* for merge.c: those of these versions, as a JSON object */
+    uint64_t newest;       /* the number of the first one */
+    bool unmergeable;      /* one of them is no JSON object */
 };
 
 struct bulk {
     struct task task;
     struct sluice_put_many request;
-    bool evicts, replaces;
+    bool evicts, replaces, merges;
+    struct bulk_merged *merged; /* the puts that merge.c has made */
     struct sluice_bulk_losses *losses, unreported;
     struct bulk_refusals *refusals; /* NULL: a refused record fails the call */
     char *subject;
@@ -177,6 +184,14 @@ size_t bulk__ties_end(const struct bulk *self, size_t first);
  * Returns their end. */
 size_t bulk__expect_ties(struct bulk *self, size_t first, uint32_t stored, bool replaces);
 bool bulk__is_stored_as(const struct bulk_record *record, struct slice value, struct slice labels);
+
+/* merge.c. Makes one record of sorted[first] to sorted[end - 1]. False: they stay apart. */
+bool bulk__merge_ties(struct bulk *self, size_t first, size_t end);
+/* Takes the stored readings at the reader's event time, from the newest on. */
+void bulk__merge_version(struct bulk_reader *reader, const struct sluice_object *version);
+/* Afterward: adds their fields to the pending record. True: it must replace them, unless it is done now. */
+bool bulk__merge_stored(struct bulk_reader *reader);
+void bulk__merge_deinit(struct bulk *self);
 
 /* keys.c. Starts a round. If `visit` returns true, it has begun work that ends with bulk__key_done. */
 void bulk__each_key(struct bulk *self, bool (*visit)(struct bulk_key *key));

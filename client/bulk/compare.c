@@ -50,6 +50,7 @@ static void take_span(struct bulk *self, struct bulk_reader *reader)
             end = bulk__ties_end(self, end);
         self->compared = MAX(end, first + 1);
         if (has_pending(self, first, end)) {
+            bytes_free(&reader->fields);
             *reader = (struct bulk_reader){.bulk = self, .at = first, .end = end};
             read_page(reader, PAGE_FIRST, NULL);
             return;
@@ -152,7 +153,8 @@ static void store_again(struct bulk_reader *reader, struct bulk_record *record)
 static void end_ties(struct bulk_reader *reader)
 {
     struct bulk *self = reader->bulk;
-    for (size_t i = reader->at, end = bulk__ties_end(self, i); reader->surplus && i < end; i++) {
+    const bool merges = self->merges && bulk__merge_stored(reader);
+    for (size_t i = reader->at, end = bulk__ties_end(self, i); !merges && reader->surplus && i < end; i++) {
         struct bulk_record *record = self->sorted[i];
         if (record->state == BULK_OMITTED)
             continue;
@@ -163,7 +165,8 @@ static void end_ties(struct bulk_reader *reader)
             self->losses->conflicts++;
         }
     }
-    const bool replaces = self->replaces && (reader->surplus || reader->ties == 0);
+    const bool replaces = merges || (self->replaces && (reader->surplus || reader->ties == 0));
+    bytes_free(&reader->fields);
     *reader = (struct bulk_reader){
         .bulk = self, .at = bulk__expect_ties(self, reader->at, reader->ties, replaces), .end = reader->end};
 }
@@ -184,6 +187,8 @@ static void merge_page(struct bulk *self, struct bulk_reader *reader, const stru
         if (reader->at < reader->end && self->sorted[reader->at]->time == version->object_time_ns) {
             reader->ties++;
             match(reader, version);
+            if (self->merges && self->sorted[reader->at]->state == BULK_PENDING)
+                bulk__merge_version(reader, version);
         }
     }
     if (page->cursor == NULL)

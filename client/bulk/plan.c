@@ -18,7 +18,7 @@ static const struct bulk_record *mark_backdated(struct bulk_key *key, const stru
         if (record->state != BULK_PENDING)
             continue;
         /* A correction is no live reading, even on a relative clock. */
-        const bool corrects = key->bulk->replaces && record->ties > 0;
+        const bool corrects = (key->bulk->replaces || record->replaces) && record->ties > 0;
         record->backdated = record->guarded && record->time < (corrects ? current_time : below);
         if (!record->backdated) {
             current_time = record->time != 0 ? record->time : now;
@@ -84,7 +84,7 @@ bool bulk__will_replace(const struct bulk_key *key, uint64_t time)
 {
     struct bulk_record *const *sorted = key->bulk->sorted;
     size_t low = key->first;
-    for (size_t high = key->end; key->bulk->replaces && low < high;) {
+    for (size_t high = key->end; (key->bulk->replaces || key->bulk->merges) && low < high;) {
         const size_t middle = (low + high) / 2;
         if (sorted[middle]->time > time)
             low = middle + 1;

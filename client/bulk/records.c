@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "client/bulk/bulk__.h"
+#include "protocol/event_time/late.h"
 #include "protocol/map/shared_pools.h"
 #include "protocol/text/fnv.h"
 
@@ -107,6 +108,8 @@ static bool drop_duplicates(struct bulk *self, size_t first)
 {
     size_t end = bulk__ties_end(self, first);
     if (self->sorted[first]->state != BULK_PENDING) /* it is refused, and so are its ties */
+        return true;
+    if (self->merges && end - first > 1 && bulk__merge_ties(self, first, end))
         return true;
     for (size_t i = first + BULK_TIES_MAX; i < end; i++)
         if (!bulk__refuse(self, self->sorted[i], SLUICE_UNPROCESSABLE, too_many_ties))
@@ -218,20 +221,15 @@ static bool assign_keys(struct bulk *self)
     return true;
 }
 
-/* Frames come in decode order, in which event times do not always rise. */
-static bool is_video_frame(const struct sluice_operation *put)
-{
-    static const char prefix[] = "video/h26";
-    return put->content_type_size > strlen(prefix) && memcmp(put->content_type, prefix, strlen(prefix)) == 0;
-}
-
 void bulk__group(struct bulk *self)
 {
     const size_t count = self->request.record_count;
+    self->merges = self->refusals != NULL && !self->replaces && self->task.client->map->level >= COUNTS_LATE_LEVEL;
     for (size_t i = 0; i < count; i++) {
         struct bulk_record *record = &self->records[i];
         record->time = record->put->has_object_time ? record->put->object_time_ns : 0;
-        record->guarded = record->time != 0 && !is_video_frame(record->put);
+        record->guarded =
+            record->time != 0 && !type_is_video_frame(record->put->content_type, record->put->content_type_size);
         record->run = i == 0 ? 0 : record[-1].run + (record[-1].time != record->time);
         if (record->guarded && !bulk__can_restate(record)) /* a refusal must precede the first write */
             self->must_compare = self->must_plan = true;

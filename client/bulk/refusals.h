@@ -15,7 +15,8 @@ struct bulk_refusals {
 };
 
 /* As sluice_import, but a refusal that concerns a record, its key or its pool leaves out only the records that it
- * concerns. An outage, an overload or a full disk still fails the call. With `refusals` NULL, it is sluice_import. */
+ * concerns. An outage, an overload or a full disk still fails the call. Unless it replaces, it also merges the
+ * records of one key and event time (merge.c). With `refusals` NULL, it is sluice_import. */
 void sluice__import_each(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
                          struct sluice_bulk_losses *losses, struct bulk_refusals *refusals, sluice_done done,
                          void *arg);

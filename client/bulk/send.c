@@ -11,7 +11,7 @@
 #define WINDOW       1024U /* records in flight to one shard */
 #define FALL_COST    16U   /* a record that goes back in time counts as so many: the shard must search its index */
 #define WINDOW_BYTES (1U << 20)
-#define MARK_BYTES   128U  /* of BACKDATED_LABEL and REPLACES_LABEL */
+#define MARK_BYTES   152U  /* of BACKDATED_LABEL and REPLACES_LABEL */
 #define CALLS_MAX    2048U /* of the whole client; beyond that, each shard gets one command at a time */
 
 static size_t record_bytes(const struct bulk_record *record)
@@ -66,8 +66,8 @@ static bool mark_replacement(struct bulk *self, const struct bulk_record *record
                              struct sluice_operation *put)
 {
     struct stored_labels labels;
-    if (stored_labels_read(others, size, &labels) != NULL || !labels_add_name(&labels, REPLACES_LABEL) ||
-        !labels_fit_with_marks(labels.text, labels.size))
+    if (stored_labels_read(others, size, &labels) != NULL ||
+        !labels_add_number(&labels, REPLACES_LABEL, record->merged) || !labels_fit_with_marks(labels.text, labels.size))
         return bulk__fail(self, record, SLUICE_UNPROCESSABLE,
                           "with the option replace, a record may have at most 30 labels with 900 bytes");
     return set_labels(self, record, (struct slice){labels.text, labels.size}, put);
@@ -118,7 +118,7 @@ static bool fill_batch(struct bulk *self, struct bulk_lane *lane)
             bulk_condition_pack((struct bulk_condition){.follows = MIN(follows, BULK_FOLLOWS_MAX),
                                                         .ceiling = ceiling != 0 ? bulk_ceiling(ceiling) : 0,
                                                         .ties = record->ties,
-                                                        .backfill = backfill,
+                                                        .backfill = backfill || record->merged != 0,
                                                         .guarded = record->guarded,
                                                         .room = record->guarded ? room : BULK_ROOM_FREE});
         if (!(record->backdated ? mark_backdated(self, record, put) : drop_marks(self, record, put)))

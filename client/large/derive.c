@@ -5,6 +5,7 @@
 
 #include "client/large/derive__.h"
 #include "protocol/applied_label.h"
+#include "protocol/event_time/backdated.h"
 
 #define RACE_PAUSE_NS (16 * NS_PER_MS) /* at most */
 
@@ -135,6 +136,8 @@ struct sluice_operation derive__put(const struct derive *self)
         put.has_object_time = true;
         put.object_time_ns = source->object_time_ns;
     }
+    if (!put.if_match)
+        put.if_version = WIRE_PUT_CURRENT;
     return put;
 }
 

@@ -114,7 +114,8 @@ struct host_env {
     void (*installed)(void *arg, uint32_t group, uint64_t epoch);
     /* The replica can't go on: disk, memory or damaged data. The process must stop. */
     void (*fatal)(void *arg, enum sluice_status status, const char *what);
-    /* This leader has applied an entry with late readings; see machine_outcome. The hook may be NULL. */
+    /* This leader has applied an entry with readings that are late or behind; see machine_outcome. The hook may be
+     * NULL. */
     void (*late)(void *arg, const struct machine_outcome *outcome);
     /* The current cluster map, or NULL; borrowed until the next call into the host. The hook may be NULL. */
     const struct map *(*map)(void *arg);

@@ -75,6 +75,7 @@ static void know(struct versions *self, struct slice key, const struct cold_foun
         .tied = (record->flags & VERSION_TIED) != 0,
         .corrected = (record->flags & VERSION_CORRECTED) != 0,
         .imported = (record->flags & VERSION_IMPORTED) != 0,
+        .backdated = (record->flags & VERSION_BACKDATED) != 0,
         .type_size_high = record->type_size >> 8 & 31,
         .type_size_low = (uint8_t)record->type_size,
         .flags = (uint8_t)(record->flags & ~HOT_FLAGS),

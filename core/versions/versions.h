@@ -43,11 +43,13 @@ struct store;
 #define VERSION_CORRECTED 64u
 /* From cluster level 6: this version, or an earlier one of the key, is backdated or a correction (counted.h). */
 #define VERSION_IMPORTED 128u
+/* From cluster level 8: a plain put that was older than its key's current value (readings/backdated.h). */
+#define VERSION_BACKDATED 256u
 #define VERSION_FLAGS                                                                                                  \
     (VERSION_TOMBSTONE | VERSION_DELTA | VERSION_LATE | VERSION_OBJECT_TIME | VERSION_RESTORED | VERSION_AHEAD |       \
-     VERSION_IN_ORDER | VERSION_TIED | VERSION_CORRECTED | VERSION_IMPORTED)
+     VERSION_IN_ORDER | VERSION_TIED | VERSION_CORRECTED | VERSION_IMPORTED | VERSION_BACKDATED)
 
-#define VERSION_PART 256u /* what was read is a part of the value: see versions_read_as */
+#define VERSION_PART 0x20000u /* what was read is a part of the value: see versions_read_as */
 /* Never stored. The value is corrupt and no replica could repair it: `value` is NULL, and the rest is right. */
 #define VERSION_LOST 0x10000u
 

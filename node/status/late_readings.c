@@ -34,24 +34,31 @@ static struct late_pool *find_or_add(struct late_readings *self, const char *pre
     return pool;
 }
 
-void late_readings_note(void *node, const struct machine_outcome *outcome)
+static void note(struct late_readings *self, const struct map *map, struct slice name, uint32_t count, uint64_t by_ns)
 {
-    struct late_readings *self = &((struct node *)node)->metrics.late;
-    const struct map *map = node__map(node);
-    const struct map_pool *owner = map == NULL ? NULL : map_pool_of(map, outcome->late_key, outcome->late_key_size);
-    char *key = owner == NULL ? NULL : strndup(outcome->late_key, outcome->late_key_size);
+    const struct map_pool *owner = map == NULL || name.data == NULL ? NULL : map_pool_of(map, name.data, name.size);
+    char *key = owner == NULL ? NULL : strndup(name.data, name.size);
     if (key == NULL)
         return;
     pthread_mutex_lock(&self->mutex);
     struct late_pool *pool = find_or_add(self, *owner->prefix != '\0' ? owner->prefix : "/");
     free(pool != NULL ? pool->key : key);
     if (pool != NULL) {
-        pool->readings += outcome->late;
+        pool->readings += count;
         pool->key = key;
-        pool->late_by_ns = outcome->late_by_ns;
+        pool->late_by_ns = by_ns;
         pool->seen_ns = clock_monotonic_ns();
     }
     pthread_mutex_unlock(&self->mutex);
+}
+
+void late_readings_note(void *arg, const struct machine_outcome *outcome)
+{
+    struct node *node = arg;
+    note(&node->metrics.late, node__map(node), (struct slice){outcome->late_key, outcome->late_key_size}, outcome->late,
+         outcome->late_by_ns);
+    note(&node->metrics.behind, node__map(node), (struct slice){outcome->behind_key, outcome->behind_key_size}, 1,
+         outcome->behind_by_ns);
 }
 
 json_t *late_readings_json(const struct late_readings *self)

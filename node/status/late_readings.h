@@ -1,4 +1,5 @@
-/* The late readings that this node has committed as a leader since its start, by pool. */
+/* The late readings that this node has committed as a leader since its start, by pool. A second table has those
+ * of sensors that stay behind their keys' current values. */
 #ifndef NODE_LATE_READINGS_H
 #define NODE_LATE_READINGS_H
 
@@ -25,7 +26,7 @@ struct late_readings {
 
 void late_readings_deinit(struct late_readings *self);
 /* The hook `late` of the node's host. */
-void late_readings_note(void *node, const struct machine_outcome *outcome);
+void late_readings_note(void *arg, const struct machine_outcome *outcome);
 /* For the node's status. The reactor only. */
 json_t *late_readings_json(const struct late_readings *self);
 /* Any thread. */

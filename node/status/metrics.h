@@ -41,7 +41,7 @@ struct node_metrics {
     struct disk_speed disk;        /* the reactor's */
     _Atomic uint64_t published_ns; /* monotonic; 0: the reactor has not run yet */
     struct disk_probe probe;
-    struct late_readings late;
+    struct late_readings late, behind;
     pthread_mutex_t mutex;
     struct node_metrics_snapshot snapshot;
 };

@@ -6,8 +6,6 @@
 
 #include "protocol/event_time/corrections.h"
 
-#define CLOCK_ERROR_NS UINT64_C(60000000000)
-
 /* Reads up to `count` numbers into `out`, which is all zero. Returns how many, or 0 if the label is missing or invalid.
  */
 static size_t numbers_of(const char *labels, size_t size, const char *name, uint64_t *out, size_t count)
@@ -39,10 +37,15 @@ struct coverage labels_coverage(const char *labels, size_t size)
                                                                  numbers[3], numbers[4],         numbers[5]};
 }
 
+uint64_t labels_number(const char *labels, size_t size, const char *name)
+{
+    uint64_t number = 0;
+    return numbers_of(labels, size, name, &number, 1) == 1 ? number : 0;
+}
+
 bool labels_restated(const char *labels, size_t size, uint64_t event_time)
 {
-    uint64_t time = 0;
-    return event_time != 0 && numbers_of(labels, size, RESTATED_LABEL, &time, 1) == 1 && time == event_time;
+    return event_time != 0 && labels_number(labels, size, RESTATED_LABEL) == event_time;
 }
 
 const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labels *scratch)
@@ -68,10 +71,9 @@ bool labels_mark_text(const char *labels, size_t size, const char *name, const c
 
 bool labels_mark(const char *labels, size_t size, const char *name, uint64_t value, struct stored_labels *out)
 {
-    char digits[24] = "";
-    if (value != 0)
-        (void)snprintf(digits, sizeof(digits), "%" PRIu64, value);
-    return labels_mark_text(labels, size, name, digits, out);
+    struct sluice_labels scratch;
+    const char *others = labels_unmarked(labels, &size, &scratch);
+    return stored_labels_read(others, size, out) == NULL && labels_add_number(out, name, value);
 }
 
 static bool backdate_as(const char *labels, size_t size, const char *value, struct stored_labels *out)
@@ -91,10 +93,24 @@ bool labels_backdate(const char *labels, size_t size, const struct coverage *cov
     return backdate_as(labels, size, text, out) || backdate_as(labels, size, coverage->span_end != 0 ? "1-" : "", out);
 }
 
+bool type_is_video_frame(const char *type, size_t size)
+{
+    static const char prefix[] = "video/h26";
+    return size > strlen(prefix) && memcmp(type, prefix, strlen(prefix)) == 0;
+}
+
 uint64_t backdated_below(uint64_t event_time, uint64_t commit_time)
 {
     if (event_time < BACKDATED_ABSOLUTE_NS || commit_time < BACKDATED_ABSOLUTE_NS)
         return 0;
     /* One reading from a clock that runs ahead must not keep the following live ones from becoming current. */
-    return event_time > commit_time + CLOCK_ERROR_NS ? commit_time - BACKDATED_LIVE_NS : event_time;
+    return event_time > commit_time + BACKDATED_SKEW_NS ? commit_time - BACKDATED_LIVE_NS : event_time;
+}
+
+bool backdates_put(uint64_t time, uint64_t current_event_time, uint64_t current_commit_time)
+{
+    /* A value without an event time has one from the store's clock, from which the sensor's may differ. */
+    const uint64_t margin = current_event_time == current_commit_time ? BACKDATED_SKEW_NS : 0;
+    const uint64_t below = backdated_below(current_event_time, current_commit_time);
+    return time >= BACKDATED_ABSOLUTE_NS && time < below && below - time > margin;
 }

@@ -12,6 +12,8 @@
 
 /* Smaller event times come from relative clocks, which start again and so do not tell the past from the present. */
 #define BACKDATED_ABSOLUTE_NS UINT64_C(10000000000000000)
+/* Two clocks that differ by more are not both right. */
+#define BACKDATED_SKEW_NS UINT64_C(60000000000)
 /* A live writer's event times lag by less than this. */
 #define BACKDATED_LIVE_NS UINT64_C(3600000000000)
 
@@ -45,7 +47,16 @@ bool labels_mark_text(const char *labels, size_t size, const char *name, const c
 /* The same for an import's BACKDATED_LABEL, which counts toward the limits. False: it does not fit. */
 bool labels_backdate(const char *labels, size_t size, const struct coverage *coverage, struct stored_labels *out);
 
+/* The number in a label's value; 0: there is none. */
+uint64_t labels_number(const char *labels, size_t size, const char *name);
+
+/* In the if_version of a put without a condition: it becomes the current value whatever its event time. */
+#define WIRE_PUT_CURRENT (UINT64_C(1) << 61)
+/* Frames come in decode order, in which event times do not always rise. They are never backdated. */
+bool type_is_video_frame(const char *type, size_t size);
 /* Given the times of a key's current value: the event time below which a record is backdated. */
 uint64_t backdated_below(uint64_t event_time, uint64_t commit_time);
+/* Is a plain put with this event time backdated? */
+bool backdates_put(uint64_t time, uint64_t current_event_time, uint64_t current_commit_time);
 
 #endif

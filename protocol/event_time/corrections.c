@@ -15,9 +15,16 @@ bool labels_have(const char *labels, size_t size, const char *name)
     return sluice_labels_find(labels, size, name, &label);
 }
 
+bool labels_add_number(struct stored_labels *self, const char *name, uint64_t number)
+{
+    char digits[24] = "";
+    const int size = number != 0 ? snprintf(digits, sizeof(digits), "%" PRIu64, number) : 0;
+    return stored_labels_add(self, &(struct sluice_label){name, strlen(name), digits, (size_t)size}) == NULL;
+}
+
 bool labels_add_name(struct stored_labels *self, const char *name)
 {
-    return stored_labels_add(self, &(struct sluice_label){name, strlen(name), "", 0}) == NULL;
+    return labels_add_number(self, name, 0);
 }
 
 void labels_of_withdrawal(struct withdrawn_range range, struct stored_labels *out)

@@ -4,7 +4,8 @@
 
 #include "protocol/stored_labels.h"
 
-/* The version supersedes the key's earlier versions with the same event time. */
+/* The version supersedes the key's earlier versions with the same event time. If the label has a number, the
+ * version has taken over the fields of that one, and a bulk write stores it only if that is still the last of them. */
 #define REPLACES_LABEL "sluice/replaces"
 /* The version is no reading, and supersedes the earlier versions in a range of event times: FROM-TO in nanoseconds. */
 #define WITHDRAWS_LABEL "sluice/withdraws"
@@ -28,6 +29,8 @@ static inline bool withdrawn_range_has(struct withdrawn_range self, uint64_t tim
 bool labels_have(const char *labels, size_t size, const char *name);
 /* Adds a mark without a value. False: they have it, or it does not fit. */
 bool labels_add_name(struct stored_labels *self, const char *name);
+/* The same with a number, unless that is 0. */
+bool labels_add_number(struct stored_labels *self, const char *name, uint64_t number);
 
 void labels_of_withdrawal(struct withdrawn_range range, struct stored_labels *out);
 /* False: they have no valid WITHDRAWS_LABEL. */

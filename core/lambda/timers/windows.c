@@ -6,6 +6,7 @@
 
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/upstream__.h"
+#include "protocol/event_time/backdated.h"
 
 #define SLOTS_MAX        65536u
 #define BACKFILL_WAIT_NS (10 * NS_PER_S)
@@ -162,6 +163,7 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
 {
     const struct lambda__watch *watch = &context->lambda->wanted[index];
     const struct sluice_lambda_object *event = &context->event->object;
+    const char *labels = context->event->labels;
     struct lambda__timer timer;
     uint64_t first, last, lateness = 0;
     bool any = false;
@@ -188,8 +190,11 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
     uint64_t open = timer.timed.span / timer.timed.step + lateness / timer.timed.step + 8;
     const bool follows_sources = result == 0 && has_sources(context);
     const bool amends = !recomputes && (marks & RUN_ORIGIN_AMENDS) != 0;
-    /* A sensor that is behind may send the window's other readings just as late as this one. */
-    const bool is_behind = marks == RUN_ORIGIN_AMENDS && event->time_ns > event->object_time_ns;
+    /* A sensor that is behind may send the window's other readings just as late as this one. Unlike an import, it gives
+     * a backdated reading no coverage. */
+    const bool is_delayed = origin->hops == 0 && known == 0 && labels_coverage(labels, strlen(labels)).end == 0;
+    const bool is_behind = (marks & ~(is_delayed ? RUN_ORIGIN_BACKGROUND : 0)) == RUN_ORIGIN_AMENDS &&
+                           event->time_ns > event->object_time_ns;
     const uint64_t margin = MIN(lateness, BACKFILL_WAIT_NS);
     if (is_behind)
         timer.head.origin.cycle_hops |= RUN_ORIGIN_DATED;

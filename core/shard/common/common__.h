@@ -58,8 +58,10 @@ void serve__text(struct host *self, void *link, const struct wire_header *reques
                  const char *text);
 /* What a client is told that must look elsewhere: who leads, or that nobody can. */
 void serve__elsewhere(struct replica *self, void *link, uint64_t request_id);
-/* A record as it goes to clients: fills `record`; the strings are the version's, and the type is what
- * stored_type_shown leaves of it for the request's flags. */
+/* The version's type for a request with these flags. Returns its own text or `scratch`. */
+const char *serve__type(const struct version *version, uint32_t flags, size_t *size,
+                        char scratch[WIRE_STORED_TYPE_BYTES_MAX]);
+/* A record as it goes to clients: fills `record`; the strings are the version's, and the type is serve__type's. */
 void serve__record(const struct replica *self, const struct version *version, size_t type_size, uint32_t carried,
                    struct wire_record *record);
 enum sluice_status serve__append(struct bytes *out, const struct replica *self, const struct version *version,

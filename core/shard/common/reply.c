@@ -4,6 +4,7 @@
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_order.h"
 #include "core/shard/machine/machine_runs.h"
+#include "core/versions/readings/backdated.h"
 #include "protocol/stored_type.h"
 
 void serve__send(struct host *self, void *link, const struct wire_header *header, const struct slice *parts,
@@ -127,6 +128,16 @@ inline void serve__record(const struct replica *self, const struct version *vers
     }
 }
 
+const char *serve__type(const struct version *version, uint32_t flags, size_t *size,
+                        char scratch[WIRE_STORED_TYPE_BYTES_MAX])
+{
+    struct labeled_version labeled;
+    const struct version *shown = version_labeled(version, &labeled);
+    *size = shown->content_type_size;
+    return stored_type_shown(shown == version ? shown->content_type : memcpy(scratch, labeled.type, *size), size, flags,
+                             scratch);
+}
+
 enum sluice_status serve__append(struct bytes *out, const struct replica *self, const struct version *version,
                                  uint32_t flags, bool with_value)
 {
@@ -134,8 +145,8 @@ enum sluice_status serve__append(struct bytes *out, const struct replica *self, 
     struct wire_record record;
     uint32_t carried = with_value && version->value != NULL ? version->value_size : 0;
     char scratch[WIRE_STORED_TYPE_BYTES_MAX];
-    size_t type_size = version->content_type_size;
-    const char *type = stored_type_shown(version->content_type, &type_size, flags, scratch);
+    size_t type_size = 0;
+    const char *type = serve__type(version, flags, &type_size, scratch);
     serve__record(self, version, type_size, carried, &record);
     if (!with_value)
         record.flags &= (uint16_t)~WIRE_RECORD_VALUE;
@@ -236,8 +247,8 @@ static void send_made(struct replica *self, const struct host__pending *who, con
         char text[WIRE_KEY_BYTES_MAX + WIRE_STORED_TYPE_BYTES_MAX + 2 * sizeof(uint64_t)];
     } reply;
     char scratch[WIRE_STORED_TYPE_BYTES_MAX];
-    size_t type_size = made->content_type_size;
-    const char *type = stored_type_shown(made->content_type, &type_size, who->flags, scratch);
+    size_t type_size = 0;
+    const char *type = serve__type(made, who->flags, &type_size, scratch);
     size_t size = wire_record_bytes(made->key_size, type_size, 0);
     serve__record(self, made, type_size, 0, &reply.record);
     reply.record.flags =

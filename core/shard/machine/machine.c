@@ -9,6 +9,7 @@
 #include "core/shard/machine/machine_order.h"
 #include "core/shard/machine/machine_timing.h"
 #include "protocol/close_prefix.h"
+#include "protocol/event_time/backdated.h"
 #include "protocol/event_time/progress.h"
 #include "protocol/lambda/backfill/precedence.h"
 #include "protocol/stored_type.h"
@@ -114,6 +115,18 @@ inline struct version machine_version(const struct wire_operation_view *view, co
     return made;
 }
 
+/* A buffer arrives faster than it was recorded. A sensor whose clock has jumped back keeps its pace. */
+static void note_if_behind(const struct version *latest, const struct version *made, struct machine_outcome *outcome)
+{
+    if ((latest->flags & VERSION_BACKDATED) == 0 || made->object_time <= latest->object_time ||
+        made->object_time + BACKDATED_SKEW_NS > made->time ||
+        (made->object_time - latest->object_time) / 2 > made->time - latest->time)
+        return;
+    outcome->behind_key = made->key;
+    outcome->behind_key_size = made->key_size;
+    outcome->behind_by_ns = made->time - made->object_time;
+}
+
 /* Evaluates all operations against the state before the entry; fills `made` where every one of them may happen. */
 static enum sluice_status write_prepare(struct machine *self, const struct entry *entry,
                                         const struct wire_command *command, struct version *made, uint32_t *made_count,
@@ -141,10 +154,14 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
                 return checked;
         }
         struct version latest;
-        bool mirrored = (operation->flags & WIRE_MIRRORED) != 0;
-        enum sluice_status status = operation->kind == WIRE_PUT && !mirrored
-                                        ? versions_peek(self->versions, key, &latest)
-                                        : versions_latest(self->versions, key, false, &latest);
+        bool mirrored = (operation->flags & WIRE_MIRRORED) != 0, backdated = false;
+        enum sluice_status status = (operation->flags & WIRE_OBJECT_TIME) != 0
+                                        ? machine__check_backdated(self, command, &view, &backdated)
+                                        : SLUICE_OK;
+        if (status != SLUICE_OK)
+            return status;
+        status = operation->kind == WIRE_PUT && !mirrored ? versions_peek(self->versions, key, &latest)
+                                                          : versions_latest(self->versions, key, false, &latest);
         if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
             return status;
         if (status == SLUICE_NOT_FOUND)
@@ -163,6 +180,11 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
             holds = false;
             outcome->status = SLUICE_CONFLICT;
             outcome->detail = "the key's version numbers are used up";
+        }
+        if (backdated) {
+            made[count].flags |= VERSION_BACKDATED;
+            machine__note_backdated(self, facts);
+            note_if_behind(&latest, &made[count], outcome);
         }
         if ((operation->flags & WIRE_OBJECT_TIME) != 0 || latest.flags != 0) {
             made[count].flags |= machine__object_time_flags(self, &latest, entry, operation);

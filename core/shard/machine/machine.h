@@ -49,6 +49,10 @@ struct machine_outcome {
     /* The first of them, or NULL. Its key is borrowed from the entry. */
     const char *late_key;
     uint32_t late_key_size;
+    /* The same for a key whose readings are backdated one after another, and do not catch up. */
+    const char *behind_key;
+    uint32_t behind_key_size;
+    uint64_t behind_by_ns;
     uint64_t late_by_ns; /* from its event time to its commit */
     bool created;        /* with `made`: the key had no object before */
 };

@@ -75,6 +75,37 @@ uint32_t machine__import_flags(const struct machine *self, const struct version 
     return (corrected ? VERSION_CORRECTED : 0) | (imported ? VERSION_IMPORTED : 0);
 }
 
+static bool find_original(void *arg, const struct version *version)
+{
+    if (version_is_restated(version) || version_is_spare(version) || version_ends_withdrawal(version))
+        return true;
+    *(uint64_t *)arg = version->version;
+    return false;
+}
+
+/* The number of the last reading with the put's event time, not counting copies; 0: there is none. */
+static enum sluice_status find_last_tie(const struct machine *self, const struct wire_operation_view *view,
+                                        uint64_t *out)
+{
+    const struct wire_operation *put = view->operation;
+    const struct versions_timeline ties = {
+        .from = put->object_time, .to = put->object_time, .descending = true, .retained = true};
+    *out = 0;
+    return versions_object_history(self->versions, (struct slice){view->key, put->key_size}, &ties, find_original, out);
+}
+
+/* Has another writer replaced the reading that this put has merged its fields into? */
+static enum sluice_status check_merge_outdated(const struct machine *self, const struct wire_operation_view *view,
+                                               bool *out)
+{
+    const struct stored_type type = stored_type_read(view->content_type, view->operation->content_type_size);
+    const uint64_t merged = labels_number(type.labels, type.labels_size, REPLACES_LABEL);
+    uint64_t last = 0;
+    const enum sluice_status status = merged != 0 ? find_last_tie(self, view, &last) : SLUICE_OK;
+    *out = last > merged;
+    return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+}
+
 static enum sluice_status check_time_taken(const struct machine *self, const struct wire_operation_view *view,
                                            bool *out)
 {
@@ -90,7 +121,7 @@ static enum sluice_status check_time_taken(const struct machine *self, const str
         (bulk_condition_of(put).guarded || self->imports >= IMPORTS_BACKDATED) && !machine__withdraws(self, put))
         status = versions_count_readings(self->versions, key, put->object_time, allowed + 1, &ties);
     *out = ties > allowed;
-    return status;
+    return status == SLUICE_OK && !*out && allowed > 0 ? check_merge_outdated(self, view, out) : status;
 }
 
 bool machine_is_backdated(const struct wire_operation_view *view)
@@ -106,14 +137,6 @@ static bool keeps_source_time(const struct wire_operation_view *view, const stru
     const struct stored_type theirs = stored_type_read(latest->content_type, latest->content_type_size);
     return sluice_labels_source_time(ours.labels, ours.labels_size) ==
            sluice_labels_source_time(theirs.labels, theirs.labels_size);
-}
-
-static bool find_original(void *arg, const struct version *version)
-{
-    if (version_is_restated(version) || version_is_spare(version) || version_ends_withdrawal(version))
-        return true;
-    *(uint64_t *)arg = version->version;
-    return false;
 }
 
 /* A spare must copy the last reading of its time, which must still count. One serves all attempts at a withdrawal. */
@@ -133,12 +156,9 @@ static enum sluice_status check_spare(const struct machine *self, const struct w
     if (status != SLUICE_OK)
         return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     status = versions_superseded(self->versions, &original, &superseded);
-    const struct versions_timeline ties = {
-        .from = put->object_time, .to = put->object_time, .descending = true, .retained = true};
     uint64_t last = 0;
     if (status == SLUICE_OK)
-        status = versions_object_history(self->versions, (struct slice){view->key, put->key_size}, &ties, find_original,
-                                         &last);
+        status = find_last_tie(self, view, &last);
     *holds = !superseded && last <= number && original.object_time == put->object_time;
     version_release(&original);
     return status;
@@ -295,11 +315,8 @@ bool machine_has_corrections(const struct machine *self)
     return self->imports == IMPORTS_CORRECTED;
 }
 
-static void note_import(struct machine *self, const struct wire_operation_view *view, struct facts *facts)
+static void note_imports(struct machine *self, uint8_t kind, struct facts *facts)
 {
-    const uint8_t kind = type_corrects(view->content_type, view->operation->content_type_size) ? IMPORTS_CORRECTED
-                         : self->imports == IMPORTS_BACKDATED || machine_is_backdated(view)    ? IMPORTS_BACKDATED
-                                                                                               : IMPORTS_GUARDED;
     if (kind <= self->imports)
         return;
     self->imports = kind;
@@ -307,6 +324,20 @@ static void note_import(struct machine *self, const struct wire_operation_view *
         if (facts->items[i].value.data == &self->imports)
             return;
     facts__add(facts, BACKDATES_FACT, 1, &self->imports, sizeof(self->imports));
+}
+
+static void note_import(struct machine *self, const struct wire_operation_view *view, struct facts *facts)
+{
+    note_imports(self,
+                 type_corrects(view->content_type, view->operation->content_type_size) ? IMPORTS_CORRECTED
+                 : machine_is_backdated(view)                                          ? IMPORTS_BACKDATED
+                                                                                       : IMPORTS_GUARDED,
+                 facts);
+}
+
+void machine__note_backdated(struct machine *self, struct facts *facts)
+{
+    note_imports(self, IMPORTS_BACKDATED, facts);
 }
 
 bool machine__bulk_load(struct machine *self, struct slice name, struct slice value)

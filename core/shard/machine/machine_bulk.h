@@ -12,6 +12,8 @@ enum machine_imports { IMPORTS_NONE, IMPORTS_GUARDED, IMPORTS_BACKDATED };
 enum machine_imports machine_imports(const struct machine *self);
 /* Has the log had a guarded put that is a correction? Only from there on do the labels of corrections count. */
 bool machine_has_corrections(const struct machine *self);
+/* A plain put is about to get VERSION_BACKDATED. */
+void machine__note_backdated(struct machine *self, struct facts *facts);
 /* VERSION_CORRECTED and VERSION_IMPORTED, for a version that follows `latest`. */
 uint32_t machine__import_flags(const struct machine *self, const struct version *latest, const struct version *next);
 bool machine__withdraws(const struct machine *self, const struct wire_operation *operation);

@@ -52,6 +52,7 @@ static void read_operation(const struct machine *self, const struct wire_command
         read_version(self->versions, key, view->operation->if_version);
     if ((view->operation->flags & WIRE_OBJECT_TIME) != 0 && self->order != ORDER_UNTRACKED)
         read_order(self->versions, key, wire_is_bulk(view->operation) ? view->operation->object_time : UINT64_MAX);
+    ignore(machine__check_backdated(self, command, view, &(bool){false}));
     if (wire_is_bulk(view->operation))
         machine__bulk_look_ahead(self, view);
     if ((view->operation->flags & WIRE_IF_VERSION) != 0)

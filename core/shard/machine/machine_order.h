@@ -14,7 +14,7 @@
 enum machine_order : uint8_t {
     ORDER_UNTRACKED,
     ORDER_TRACKED,     /* versions get VERSION_IN_ORDER, VERSION_TIED and VERSION_DELAYED */
-    ORDER_COUNTS_LATE, /* from COUNTS_LATE_LEVEL on: no new version gets VERSION_LATE */
+    ORDER_COUNTS_LATE, /* from COUNTS_LATE_LEVEL on: no new version gets VERSION_LATE, and some VERSION_BACKDATED */
 };
 
 enum machine_order machine_order(const struct machine *self);
@@ -22,6 +22,12 @@ enum machine_order machine_order(const struct machine *self);
  * did not if only its pipeline has lagged. */
 bool machine_came_late(const struct machine *self, const struct wire_command *command,
                        const struct wire_operation *operation, const struct version *made);
+/* Is it a plain put, which becomes the current value only if its event time is not older than that value's? */
+bool machine_may_backdate(const struct machine *self, const struct wire_command *command,
+                          const struct wire_operation_view *view);
+/* Is it such a put, and older? */
+enum sluice_status machine__check_backdated(const struct machine *self, const struct wire_command *command,
+                                            const struct wire_operation_view *view, bool *out);
 /* Adds the flags to a version that follows `latest` (number 0: there is none). `run` is NULL unless a lambda wrote it.
  * Views that `latest` has borrowed become invalid. */
 enum sluice_status machine__mark_order(struct machine *self, const struct wire_run *run, const struct version *latest,

@@ -225,7 +225,7 @@ static bool sparse_visit(void *arg, const struct version *version)
     struct page *page = arg;
     struct replica *replica = page->replica;
     struct version whole;
-    bool seen = query_labels_match(page->query, version->content_type, version->content_type_size);
+    bool seen = read__labels_match(page->query, version);
     if (page_omits(page, version))
         return true;
     if (page->left == 0) {

@@ -169,7 +169,7 @@ static enum sluice_status take_version(struct range *self, const struct version 
     if (superseded) {
         marked = version_marked_superseded(version, field);
         version = &marked;
-        if (!query_labels_match(self->query, marked.content_type, marked.content_type_size))
+        if (!read__labels_match(self->query, &marked))
             return SLUICE_OK;
     }
     uint32_t order;
@@ -284,12 +284,16 @@ static enum sluice_status take_entry(struct range *self)
 {
     const struct entry_reader *log = &self->log;
     const struct wire_operation_view *view = &log->view;
+    const struct slice filter = self->query->labels;
+    /* Only the index knows whether a plain put was backdated. */
+    const bool asks_flag =
+        filter.size > 0 && memmem(filter.data, filter.size, BACKDATED_LABEL, strlen(BACKDATED_LABEL)) != NULL;
     for (; !self->end && seek(self, self->skip); self->skip++) {
         const uint64_t time = self->restored ? wire_restored(view)->time : log->entry.time;
         if (!range_walks__wants_key(self->query, self->internal,
                                     (struct slice){view->key, view->operation->key_size}) ||
             !check_time(self, time, in_order(self)) ||
-            !query_labels_match(self->query, view->content_type, view->operation->content_type_size))
+            !(asks_flag || query_labels_match(self->query, view->content_type, view->operation->content_type_size)))
             continue;
         struct version version;
         bool seen;
@@ -301,7 +305,8 @@ static enum sluice_status take_entry(struct range *self)
         status =
             repair__made(self->replica, &log->entry, log->command, view, self->skip, false, &version, &self->corrupt);
         if (status == SLUICE_OK) {
-            status = take_found(self, &version, in_order(self));
+            if (!asks_flag || read__labels_match(self->query, &version))
+                status = take_found(self, &version, in_order(self));
             version_release(&version);
         }
         if (self->full || (status != SLUICE_OK && status != SLUICE_NOT_FOUND && status != SLUICE_GONE))

@@ -1,4 +1,5 @@
 #include "core/shard/read/range_walks.h"
+#include "core/shard/read/read__.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -32,7 +33,7 @@ static bool wants(void *arg, const struct version *version)
 {
     const struct range_walk *self = arg;
     return ((version->flags & VERSION_RESTORED) != 0) == (self->query.range.restored) &&
-           query_labels_match(&self->query, version->content_type, version->content_type_size);
+           read__labels_match(&self->query, version);
 }
 
 static bool is_same_text(struct slice a, struct slice b)

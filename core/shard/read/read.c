@@ -50,8 +50,8 @@ static void reply_version(struct replica *self, void *link, const struct wire_he
         }
     }
     char scratch[WIRE_STORED_TYPE_BYTES_MAX];
-    size_t type_size = version->content_type_size;
-    const char *type = stored_type_shown(version->content_type, &type_size, header->flags, scratch);
+    size_t type_size = 0;
+    const char *type = serve__type(version, header->flags, &type_size, scratch);
     serve__record(self, version, type_size, carried, &record);
     if (!query->values)
         record.flags &= (uint16_t)~WIRE_RECORD_VALUE;
@@ -62,6 +62,13 @@ static void reply_version(struct replica *self, void *link, const struct wire_he
     if (carried > 0)
         start = (uint32_t)((const uint8_t *)version->value - version->owner->data) + offset - version->value_from;
     serve__send(self->host, link, &reply, parts, 3, carried > 0 ? version->owner : NULL, start, carried);
+}
+
+bool read__labels_match(const struct query *query, const struct version *version)
+{
+    struct labeled_version scratch;
+    const struct version *shown = query->labels.size > 0 ? version_labeled(version, &scratch) : version;
+    return query_labels_match(query, shown->content_type, shown->content_type_size);
 }
 
 /* Does the answer wait for a platform time to be closed, and for which? */

@@ -71,6 +71,9 @@ struct host__reader {
     struct unfinished *unfinished;   /* see unfinished.c; owned */
 };
 
+/* read.c. Does the version pass the query's label filter? */
+bool read__labels_match(const struct query *query, const struct version *version);
+
 /* read_object_time.c: queries by the object clock. */
 /* Does it name no commit timestamp? It must then see every acknowledged write, because a late one counts too. */
 bool object_time__reads_present(const struct query *query);

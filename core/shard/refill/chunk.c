@@ -71,7 +71,8 @@ static uint8_t *encode_entry(const struct export_entry *item, const struct expor
     }
     at = mempcpy(at, &count, sizeof(count));
     for (size_t i = first; i < first + count; i++) {
-        const uint32_t flags = made[i].flags | (item->entry.lost ? PEER_MADE_LOST : 0);
+        const uint32_t flags = (made[i].flags & ~VERSION_BACKDATED) | (item->entry.lost ? PEER_MADE_LOST : 0) |
+                               ((made[i].flags & VERSION_BACKDATED) != 0 ? PEER_MADE_BACKDATED : 0);
         const uint64_t number = made[i].version == 0 ? 0 : peer_made(made[i].version, flags);
         at = mempcpy(at, &number, sizeof(number));
     }

@@ -21,8 +21,10 @@
  * peer. The layouts are those of version 5. */
 constexpr uint8_t PEER_HEADER_VERSION_MIN = 2;
 
-/* In a snapshot, the flag of a placeholder's versions. No stored version has it. */
-#define PEER_MADE_LOST 256u
+/* In a snapshot, the flag of a placeholder's versions. It has the bit of VERSION_BACKDATED, which therefore travels in
+ * that of VERSION_DELTA: only a put is backdated, and only a patch is a delta. */
+#define PEER_MADE_LOST      256u
+#define PEER_MADE_BACKDATED 2u
 
 /* Kinds from PEER_KIND_NODE on are between nodes, not of a shard. */
 enum peer_kind {

@@ -180,7 +180,8 @@ enum sluice_status replica__apply(struct replica *self, const struct entry *entr
         return host->env.map_apply(host->env.arg, entry, self->versions, outcome, reply);
     enum sluice_status status = machine_apply(self->machine, entry, outcome);
     host->figures.late_writes += self->leading ? outcome->late : 0;
-    if (status == SLUICE_OK && self->leading && outcome->late_key != NULL && host->env.late != NULL)
+    if (status == SLUICE_OK && self->leading && (outcome->late_key != NULL || outcome->behind_key != NULL) &&
+        host->env.late != NULL)
         host->env.late(host->env.arg, outcome);
     return status;
 }

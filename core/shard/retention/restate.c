@@ -18,6 +18,7 @@
 #include "core/shard/background.h"
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_bulk.h"
+#include "core/shard/machine/machine_order.h"
 #include "core/shard/replication/repair.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/corrections.h"
@@ -172,7 +173,10 @@ void restate__applied(struct restate *self, struct replica *replica, const struc
         }
         struct restate_key *key = find(self, name);
         struct backdated latest;
-        if (key != NULL && find_backdated(replica, name, &latest) == SLUICE_NOT_FOUND)
+        if (key == NULL && machine_may_backdate(replica->machine, command, &view) &&
+            find_backdated(replica, name, &latest) == SLUICE_OK)
+            note(self, name, entry->time, host__turn(replica->host), false);
+        else if (key != NULL && find_backdated(replica, name, &latest) == SLUICE_NOT_FOUND)
             forget(self, key);
     }
 }

@@ -225,6 +225,7 @@ static void version_add(struct hot *self, struct hot_object *object, const struc
         .tied = (made->flags & VERSION_TIED) != 0,
         .corrected = (made->flags & VERSION_CORRECTED) != 0,
         .imported = (made->flags & VERSION_IMPORTED) != 0,
+        .backdated = (made->flags & VERSION_BACKDATED) != 0,
         .type_offset = offset_in(body, made->content_type, made->content_type_size) & HOT_TYPE_OFFSET_MAX,
         .type_size_high = made->content_type_size >> 8 & 31,
         .operation = made->operation & HOT_OPERATION_MAX,

@@ -43,6 +43,7 @@ struct hot_version {
     uint32_t tied : 1;      /* VERSION_TIED */
     uint32_t corrected : 1; /* VERSION_CORRECTED */
     uint32_t imported : 1;  /* VERSION_IMPORTED */
+    uint32_t backdated : 1; /* VERSION_BACKDATED */
     uint32_t type_offset : 27;
     uint32_t type_size_high : 5; /* see hot_type_size */
     uint16_t operation : 10;
@@ -68,7 +69,7 @@ static inline uint32_t hot_flags(const struct hot_version *version)
 {
     return (version->flags & ~HOT_FLAGS) | (uint32_t)version->ahead << VERSION_AHEAD_SHIFT |
            (version->tied ? VERSION_TIED : 0) | (version->corrected ? VERSION_CORRECTED : 0) |
-           (version->imported ? VERSION_IMPORTED : 0);
+           (version->imported ? VERSION_IMPORTED : 0) | (version->backdated ? VERSION_BACKDATED : 0);
 }
 
 /* An old version that a hold keeps, apart from those that follow each other. */

@@ -6,24 +6,23 @@
 #include "core/versions/readings/corrections.h"
 #include "core/versions/versions__.h"
 
-/* --- The current value --- */
-
-struct finding {
-    uint64_t number; /* 0: none */
-    bool deleted;
-    bool in_history; /* the walk has met a version */
-};
-
-static bool find_ordinary(void *arg, const struct version *version)
+const struct version *backdated__label(const struct version *version, struct labeled_version *scratch)
 {
-    struct finding *self = arg;
-    self->in_history = true;
-    if (version_is_backdated(version))
-        return true;
-    self->number = version->version;
-    self->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
-    return false;
+    struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
+    struct stored_labels labels;
+    if (stored_labels_read(type.labels, type.labels_size, &labels) != NULL ||
+        !labels_add_name(&labels, BACKDATED_LABEL)) /* it has the label already */
+        return version;
+    type.labels = labels.text;
+    type.labels_size = labels.size;
+    stored_type_put(&type, scratch->type);
+    scratch->version = *version;
+    scratch->version.content_type = scratch->type;
+    scratch->version.content_type_size = (uint32_t)stored_type_size(&type);
+    return &scratch->version;
 }
+
+/* --- The current value --- */
 
 /* For a version that only a hold keeps. */
 static enum sluice_status find_held(struct versions *self, struct slice key, uint64_t number, uint64_t *out)
@@ -43,15 +42,15 @@ static enum sluice_status find_held(struct versions *self, struct slice key, uin
 enum sluice_status versions_current(struct versions *self, struct slice key, uint64_t number, bool with_value,
                                     struct version *out)
 {
-    const struct versions_span span = {.version_to = number, .time_to = UINT64_MAX, .descending = true};
-    struct finding found = {0};
-    enum sluice_status status = versions_history(self, key, &span, find_ordinary, &found);
-    if (status == SLUICE_OK && !found.in_history)
-        status = find_held(self, key, number, &found.number);
+    uint64_t found = 0;
+    enum sluice_status status = current__in_history(self, key, number, &found);
+    if (status == SLUICE_NOT_FOUND)
+        status = find_held(self, key, number, &found);
     if (status != SLUICE_OK)
         return status;
-    ASSERT(found.number <= number);
-    return versions_by_version(self, key, found.number == 0 || found.deleted ? number : found.number, with_value, out);
+    ASSERT(found <= number);
+    status = found != 0 ? versions_by_version(self, key, found, with_value, out) : SLUICE_GONE;
+    return status == SLUICE_GONE ? versions_by_version(self, key, number, with_value, out) : status;
 }
 
 /* The present stays readable, and so does a key of which a mirror's filter has passed only backdated versions. */
@@ -146,6 +145,7 @@ enum sluice_status versions_current_as(struct versions *self, const struct versi
     if (status != SLUICE_OK || large_find(out->content_type, out->content_type_size) != NULL)
         return status;
     const bool remains = out->version != backdated->version && version_is_backdated(out);
+    out->flags &= remains ? ~VERSION_BACKDATED : UINT32_MAX;
     out->version = backdated->version;
     out->time = backdated->time;
     out->revision = backdated->revision;
@@ -155,14 +155,20 @@ enum sluice_status versions_current_as(struct versions *self, const struct versi
 
 /* --- Repetitions --- */
 
+static bool find_ordinary(void *arg, const struct version *version)
+{
+    *(uint64_t *)arg = version_is_backdated(version) ? 0 : version->version;
+    return *(uint64_t *)arg == 0;
+}
+
 /* Retention removes a key's oldest versions, so the reading is retained if any earlier ordinary version is. */
 enum sluice_status versions_repeats(struct versions *self, const struct version *restated, bool *out)
 {
     const struct versions_span span = {.version_to = restated->version, .time_to = UINT64_MAX};
-    struct finding found = {0};
+    uint64_t found = 0;
     const enum sluice_status status =
         versions_history(self, (struct slice){restated->key, restated->key_size}, &span, find_ordinary, &found);
-    *out = found.number != 0 && found.number < restated->version;
+    *out = found != 0 && found < restated->version;
     return status;
 }
 

@@ -15,8 +15,11 @@ static inline bool version_may_be_marked(const struct version *version)
            stored_type_may_have_labels(version->content_type, version->content_type_size);
 }
 
+/* The state machine flags a plain put. Other writers know the current value, and label their puts. */
 static inline bool version_is_backdated(const struct version *version)
 {
+    if ((version->flags & VERSION_BACKDATED) != 0)
+        return true;
     if (!version_may_be_marked(version))
         return false;
     const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
@@ -29,6 +32,18 @@ static inline bool version_is_restated(const struct version *version)
         return false;
     const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
     return labels_restated(type.labels, type.labels_size, version->object_time);
+}
+
+struct labeled_version {
+    struct version version;
+    char type[WIRE_STORED_TYPE_BYTES_MAX];
+};
+const struct version *backdated__label(const struct version *version, struct labeled_version *scratch);
+
+/* The version as readers see it, with VERSION_BACKDATED as a label. The result borrows from both arguments. */
+static inline const struct version *version_labeled(const struct version *version, struct labeled_version *scratch)
+{
+    return (version->flags & VERSION_BACKDATED) == 0 ? version : backdated__label(version, scratch);
 }
 
 /* The key's current value while version `number` was its latest: the last one up to there that is not backdated, or
@@ -54,6 +69,10 @@ enum sluice_status versions_repeats(struct versions *self, const struct version 
 /* As versions_count_ties, without such repetitions and superseded versions. */
 enum sluice_status versions_count_readings(struct versions *self, struct slice key, uint64_t time, uint32_t limit,
                                            uint32_t *out) SLUICE_MUST_CHECK;
+
+/* The number of the last version up to `number` that is not backdated; 0: that is a tombstone, or is not retained.
+ * NOT_FOUND: the key's history has no version up to there. It costs little while a run of backdated versions grows. */
+enum sluice_status current__in_history(struct versions *self, struct slice key, uint64_t number, uint64_t *out);
 
 /* --- Between coverage.c and object_time.c --- */
 

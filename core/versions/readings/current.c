@@ -98,11 +98,13 @@ enum sluice_status current__find(struct versions *self, struct slice key, uint64
 struct growing {
     const struct versions *versions;
     struct current_slot waypoint; /* the newest one that is not cached, if it has a number; the result in any case */
+    bool in_history;              /* the walk has met a version */
 };
 
 static bool step_to_waypoint(void *arg, const struct version *version)
 {
     struct growing *self = arg;
+    self->in_history = true;
     if (!version_is_backdated(version)) {
         self->waypoint.place.number = (version->flags & VERSION_TOMBSTONE) == 0 ? version->version : 0;
         return false;
@@ -117,18 +119,27 @@ static bool step_to_waypoint(void *arg, const struct version *version)
     return true;
 }
 
+enum sluice_status current__in_history(struct versions *self, struct slice key, uint64_t number, uint64_t *out)
+{
+    const struct versions_span span = {.version_to = number, .time_to = UINT64_MAX, .descending = true};
+    struct growing walk = {.versions = self};
+    const enum sluice_status status = versions_history(self, key, &span, step_to_waypoint, &walk);
+    *out = walk.waypoint.place.after_gap ? 0 : walk.waypoint.place.number;
+    if (status != SLUICE_OK || !walk.in_history)
+        return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
+    if (*out != 0 && walk.waypoint.number != 0 && !versions_deferred(self))
+        remember(self, &walk.waypoint);
+    return SLUICE_OK;
+}
+
 enum sluice_status versions_current_is_at(struct versions *self, struct slice key, uint64_t time, bool *out)
 {
-    const struct versions_span span = {.version_to = UINT64_MAX, .time_to = UINT64_MAX, .descending = true};
-    struct growing walk = {.versions = self};
     struct version current;
+    uint64_t number = 0;
     *out = false;
-    enum sluice_status status = versions_history(self, key, &span, step_to_waypoint, &walk);
-    if (status != SLUICE_OK || walk.waypoint.place.number == 0 || walk.waypoint.place.after_gap)
-        return status;
-    if (walk.waypoint.number != 0 && !versions_deferred(self))
-        remember(self, &walk.waypoint);
-    status = versions_by_version(self, key, walk.waypoint.place.number, false, &current);
+    enum sluice_status status = current__in_history(self, key, UINT64_MAX, &number);
+    if (status == SLUICE_OK)
+        status = number != 0 ? versions_by_version(self, key, number, false, &current) : SLUICE_NOT_FOUND;
     if (status != SLUICE_OK)
         return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     *out = current.object_time == time;

@@ -114,6 +114,8 @@ static enum weight weigh(const struct version *version)
         return WEIGHT_LIVE;
     if (version->object_time == WITHDRAWAL_TIME)
         return (version->flags & VERSION_TOMBSTONE) != 0 || version_is_withdrawal(version) ? WEIGHT_NONE : WEIGHT_EXTRA;
+    if ((version->flags & VERSION_BACKDATED) != 0)
+        return WEIGHT_EXTRA;
     if (!version_may_be_marked(version))
         return WEIGHT_LIVE;
     const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);

@@ -26,9 +26,12 @@ static inline bool version_is_event(const struct version *version, struct event_
     if ((version_may_be_marked(version) && (version_is_restated(version) || version_is_spare(version))) ||
         version_is_withdrawal(version) || (event_rule_skips(rule, version->time) && version_is_backdated(version)))
         return false;
-    return rule.options->label[0] == '\0' ||
-           lambda_options_accept(rule.options, (version->flags & VERSION_TOMBSTONE) != 0, version->content_type,
-                                 version->content_type_size);
+    if (rule.options->label[0] == '\0')
+        return true;
+    struct labeled_version scratch;
+    const struct version *shown = version_labeled(version, &scratch);
+    return lambda_options_accept(rule.options, (version->flags & VERSION_TOMBSTONE) != 0, shown->content_type,
+                                 shown->content_type_size);
 }
 
 #endif

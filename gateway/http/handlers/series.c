@@ -273,6 +273,8 @@ void series__aggregate(struct request *request)
     const bool binary = request->key_size > 0 && parse_accepts(request->headers.accept, BINARY_TYPE) &&
                         !service_flag(&request->call, "gaps");
     struct step_length length;
+    /* Binary steps are pieces of a tensor, and so have the default of its columns. */
+    request->object_clock |= !binary && service_text(&request->call, "clock") == NULL;
     if (step == NULL || !calendar_parse_step(step, &length))
         reply__problem(request, SLUICE_INVALID, "step must be " STEP_EXPECTED);
     else

@@ -74,9 +74,15 @@ void sim_bulk_take(struct versions *versions, const struct entry *entry)
     for (uint32_t i = 0; command != NULL && wire_operation_next(command, &offset, &view); i++) {
         /* A leader also restates the results of lambdas with such puts. */
         const bool is_own = view.operation->key_size == strlen(keys[0]) && memcmp(view.key, keys[0], 7) == 0;
-        if (!is_own || !wire_is_bulk(view.operation) ||
+        const bool is_delayed = is_own && view.key[7] == SIM_DELAYED_KEY[7];
+        if (!is_own || !(is_delayed || wire_is_bulk(view.operation)) ||
             machine_made(versions, entry, command, &view, i, false, &version) != SLUICE_OK)
             continue;
+        if (is_delayed) {
+            sim_delayed_take(versions, &version);
+            version_release(&version);
+            continue;
+        }
         if (view.key[7] == SIM_CORRECTED_KEY[7]) {
             version_release(&version);
             sim_corrections_check(versions);
@@ -132,6 +138,7 @@ void sim_bulk_start(void)
 {
     memset(&series, 0, sizeof(series));
     sim_corrections_start();
+    sim_delayed_start();
     /* Tiny volatile budgets have no room for more objects. */
     if (sim.seed % 13 != 6 || sim.user_count == 0 || (sim.retains && sim.memory_only))
         return;
@@ -155,6 +162,7 @@ void sim_bulk_start(void)
 void sim_bulk_check_end(void)
 {
     sim_corrections_check_end();
+    sim_delayed_check_end();
     for (uint32_t i = 0; series.call_count > 0 && i < KEYS; i++) {
         const struct slice key = {keys[i], strlen(keys[i])};
         const uint32_t group = sim_group_of(key.data, key.size);

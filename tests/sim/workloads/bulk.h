@@ -16,4 +16,10 @@ void sim_corrections_start(void);
 void sim_corrections_check(struct versions *versions);
 void sim_corrections_check_end(void);
 
+/* delayed.c */
+#define SIM_DELAYED_KEY "outbulk3"
+void sim_delayed_start(void);
+void sim_delayed_take(struct versions *versions, const struct version *version);
+void sim_delayed_check_end(void);
+
 #endif

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "protocol/event_time/backdated.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/workloads/delivered.h"
 #include "tests/sim/workloads/quotas.h"
@@ -194,7 +195,8 @@ static struct sluice_operation operation_of(const struct sim_operation *now, str
         .key_size = sim_key_name(now->key, texts->key),
         .data = texts->value,
         .data_size = size,
-        .if_version = now->condition,
+        /* The model is a register, so its puts become current as copies do. delayed.c has the others. */
+        .if_version = now->kind == SIM_PUT && now->object_time != 0 ? WIRE_PUT_CURRENT : now->condition,
         .if_match = now->kind == SIM_PUT_IF && now->condition != 0,
         .if_absent = now->kind == SIM_PUT_ABSENT,
         .has_object_time = now->object_time != 0,

@@ -103,7 +103,9 @@ static bool labels_wanted(const struct sluice_filter *filter, const struct versi
 {
     if (filter->labels_size == 0 || (version->flags & VERSION_TOMBSTONE) != 0)
         return true;
-    const struct stored_type parts = stored_type_read(version->content_type, version->content_type_size);
+    struct labeled_version scratch;
+    const struct version *shown = version_labeled(version, &scratch);
+    const struct stored_type parts = stored_type_read(shown->content_type, shown->content_type_size);
     return sluice_labels_match(filter->labels, filter->labels_size, parts.labels, parts.labels_size);
 }
 
@@ -152,8 +154,10 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
     struct replica *replica = reader->replica;
     if (reader->is_feed) {
         struct run_origin origin;
+        struct labeled_version scratch;
         const enum sluice_status marked = marks__origin(replica, &reader->feed.backfill, command, version, &origin);
-        return marked == SLUICE_OK ? offer(reader, version, &origin) : marked == SLUICE_NOT_FOUND;
+        return marked == SLUICE_OK ? offer(reader, version_labeled(version, &scratch), &origin)
+                                   : marked == SLUICE_NOT_FOUND;
     }
     if (!watch__passes_filter(reader, version))
         return true;
