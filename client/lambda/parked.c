@@ -309,15 +309,6 @@ static bool write_note(struct parked_job *self, struct note *note)
     return send_step(writing);
 }
 
-/* "origin" begins with its commit timestamp and its event time. A note of an early release has only "time_ns". */
-static uint64_t origin_event_time(const json_t *event)
-{
-    const char *origin = json_string_value(json_object_get(event, "origin"));
-    const char *second = origin != NULL ? strchr(origin, ' ') : NULL;
-    return second != NULL ? strtoull(second, NULL, 10)
-                          : (uint64_t)json_integer_value(json_object_get(event, "time_ns"));
-}
-
 /* Does the user mean it, and can it be done? */
 static bool chosen(struct parked_job *self, const struct sluice_object *note, const struct map_lambda *lambda)
 {
@@ -332,7 +323,7 @@ static bool chosen(struct parked_job *self, const struct sluice_object *note, co
     bool busy = meant && replaying(note, lambda),
          unrepeatable = meant && !self->skip && (lacks_input || json_object_get(event, SKIPPED) != NULL);
     self->contended |= busy && parked_is_automatic(event);
-    const uint64_t event_time = origin_event_time(event);
+    const uint64_t event_time = parked_event_time(event);
     if (meant && !busy && !unrepeatable && event_time != 0 && (self->earliest == 0 || event_time < self->earliest))
         self->earliest = event_time;
     json_decref(event);

@@ -78,11 +78,25 @@ static bool offer_timer(struct lambda_feed *feed, const struct version *version,
     return fired.lambda == NULL || lambda__feed_offer(feed, &offer) != LAMBDA__NO_ROOM;
 }
 
+/* A recomputed result must not repeat the calls to the outside that the first one has caused. */
+__attribute__((noinline)) static bool withholds_revision(const struct lambda_feed *feed, const struct version *version)
+{
+    const struct lambda *lambda = feed->replaces || wire_key_internal(version->key, version->key_size)
+                                      ? NULL
+                                      : lambda__feed_receiver(feed, version);
+    if (lambda == NULL || lambda->options.limits.network == 0)
+        return false;
+    lambda__count(lambda->slot, "withheld_revisions", 1);
+    return true;
+}
+
 static inline bool offer(struct lambda_feed *feed, const struct version *version, const struct run_origin *origin,
                          bool superseded)
 {
     if (wire_key_internal(version->key, version->key_size) && lambda__schedule_watches(feed, version))
         return offer_timer(feed, version, origin);
+    if ((run_origin_marks(origin) & RUN_ORIGIN_RECOMPUTES) != 0 && withholds_revision(feed, version))
+        return true;
     const struct lambda__offer offered = {.version = version, .origin = origin, .superseded = superseded};
     return lambda__feed_offer(feed, &offered) != LAMBDA__NO_ROOM;
 }

@@ -1,5 +1,6 @@
 #include "protocol/lambda/parked_retry.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -71,4 +72,13 @@ bool parked_is_replaying(const char *type, size_t type_size, uint64_t time, uint
 {
     return type_size == strlen(PARKED_REPLAY_TYPE) && memcmp(type, PARKED_REPLAY_TYPE, type_size) == 0 &&
            time > registered_ns;
+}
+
+/* "origin" begins with its commit timestamp and its event time. A record of an early release has only "time_ns". */
+uint64_t parked_event_time(const json_t *record)
+{
+    const char *origin = json_string_value(json_object_get(record, "origin"));
+    const char *second = origin != NULL ? strchr(origin, ' ') : NULL;
+    return second != NULL ? strtoull(second, NULL, 10)
+                          : (uint64_t)json_integer_value(json_object_get(record, "time_ns"));
 }

@@ -44,5 +44,7 @@ bool parked_is_automatic(const json_t *record);
 /* By a record's content type and commit timestamp: is its replay pending? A lambda ignores the requests from before its
  * `registered_ns`. */
 bool parked_is_replaying(const char *type, size_t type_size, uint64_t time, uint64_t registered_ns);
+/* The event time of the event's origin. */
+uint64_t parked_event_time(const json_t *record);
 
 #endif

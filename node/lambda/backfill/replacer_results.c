@@ -4,14 +4,18 @@
  * 2. Ask who has written each, and for which origin.
  * 3. Join the results that no other reading separates into one withdrawal.
  *
- * Invariant: no withdrawal covers the event time of a listed reading that is kept. */
+ * Invariant: no withdrawal covers the event time of a listed reading that is kept. A run that has failed has computed
+ * nothing in its earlier result's place, so the withdrawals after the run keep that result. */
 #include <jansson.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "core/base/panic.h"
 #include "node/lambda/backfill/replacer__.h"
 #include "protocol/event_time/backdated.h"
+#include "protocol/lambda/parked.h"
+#include "protocol/lambda/parked_retry.h"
 #include "protocol/map/shared_pools.h"
 
 #define WITHDRAWALS_MAX 64U /* of one key */
@@ -23,10 +27,18 @@ struct reading {
     enum { KEPT, STALE, UNKNOWN } kind; /* UNKNOWN: it is stale if the key is the lambda's */
 };
 
+/* The runs of this backfill whose events are parked. */
+struct failures {
+    uint64_t since;
+    struct bytes times; /* the event times of their origins, sorted */
+    enum sluice_status status;
+};
+
 struct survey {
     struct replacer *replacer;
     const char *key;
     bool after_run;
+    const struct failures *failures;
     struct bytes readings;
     uint64_t uncounted; /* versions that take the extra room of a count limit */
     bool is_own;        /* the lambda has provably written the key */
@@ -38,6 +50,45 @@ struct planned {
     struct withdrawn_range range;
     size_t key_size;
 };
+
+/* --- Failed runs --- */
+
+static bool add_failure(void *arg, const struct sluice_object *object)
+{
+    struct failures *self = arg;
+    json_auto_t *record = object->data != NULL ? json_loadb(object->data, object->data_size, 0, NULL) : NULL;
+    const uint64_t time = parked_event_time(record);
+    if (object->time_ns > self->since &&
+        (json_integer_value(json_object_get(record, "marks")) & RUN_ORIGIN_RECOMPUTES) != 0)
+        self->status = bytes_append(&self->times, &time, sizeof(time));
+    return self->status == SLUICE_OK;
+}
+
+static int by_time(const void *left, const void *right)
+{
+    const uint64_t a = *(const uint64_t *)left, b = *(const uint64_t *)right;
+    return (a > b) - (a < b);
+}
+
+static enum sluice_status find_failures(struct replacer *replacer, struct failures *out)
+{
+    char prefix[sizeof(PARKED_PREFIX) + MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    const int size = snprintf(prefix, sizeof(prefix), PARKED_PREFIX "%s/", map_lambda_first_name(replacer->lambda));
+    const struct sluice_list request = {.prefix = prefix, .prefix_size = (size_t)size, .values = true};
+    out->since = replacer->lambda->background.to_ns;
+    const enum sluice_status status = replacer__list(replacer, request, add_failure, out);
+    if (out->times.size > 0)
+        qsort(out->times.data, out->times.size / sizeof(uint64_t), sizeof(uint64_t), by_time);
+    return status != SLUICE_OK ? status : out->status;
+}
+
+/* A result without a known origin, for which `origin_time` is 0, may be that of any failed run. */
+static bool has_failed(const struct failures *self, uint64_t origin_time)
+{
+    return self->times.size > 0 &&
+           (origin_time == 0 || bsearch(&origin_time, self->times.data, self->times.size / sizeof(uint64_t),
+                                        sizeof(uint64_t), by_time) != NULL);
+}
 
 /* --- The readings --- */
 
@@ -85,7 +136,7 @@ static enum sluice_status classify(struct survey *self, struct reading *reading,
                                           ? SLUICE_GONE
                                           : replacer__writer(replacer, self->key, reading->version, &writer);
     if (status != SLUICE_OK) {
-        reading->kind = is_within ? UNKNOWN : KEPT;
+        reading->kind = is_within && !has_failed(self->failures, 0) ? UNKNOWN : KEPT;
         return status == SLUICE_CLOSED ? status : SLUICE_OK;
     }
     const bool is_own = is_named(replacer->lambda, writer.lambda);
@@ -95,7 +146,9 @@ static enum sluice_status classify(struct survey *self, struct reading *reading,
         return SLUICE_OK;
     const bool by_origin =
         (writer.evidence_flags & EVIDENCE_BATCH) == 0 && (writer.author.flags & WIRE_AUTHOR_RUN) != 0;
-    if (by_origin ? withdrawn_range_has(ranges->origins, writer.author.origin.object_time) : is_within)
+    const uint64_t origin_time = by_origin ? writer.author.origin.object_time : 0;
+    if ((by_origin ? withdrawn_range_has(ranges->origins, origin_time) : is_within) &&
+        !has_failed(self->failures, origin_time))
         reading->kind = is_own ? STALE : UNKNOWN;
     if (reading->kind != KEPT && (writer.author.flags & WIRE_AUTHOR_PATCH) != 0)
         return replacer__refuse(replacer, "it builds %.200s with patches, so each result depends on all earlier ones",
@@ -220,18 +273,21 @@ enum sluice_status replacer__plan(struct replacer *self, bool after_run, struct 
 {
     const json_t *outputs = self->lambda->outputs;
     struct bytes keys = {0};
-    enum sluice_status status = SLUICE_OK;
+    struct failures failures = {0};
+    enum sluice_status status = after_run ? find_failures(self, &failures) : SLUICE_OK;
     for (size_t i = 0; i < json_array_size(outputs) && status == SLUICE_OK; i++) {
         const json_t *entry = json_array_get(outputs, i);
         status = replacer__keys(self, (struct slice){json_string_value(entry), json_string_length(entry)}, &keys);
         status = status == SLUICE_TRIGGER_POOL ? SLUICE_OK : status;
     }
     for (size_t at = 0; at < keys.size && status == SLUICE_OK; at += strlen((const char *)keys.data + at) + 1) {
-        struct survey survey = {.replacer = self, .key = (const char *)keys.data + at, .after_run = after_run};
+        struct survey survey = {
+            .replacer = self, .key = (const char *)keys.data + at, .after_run = after_run, .failures = &failures};
         status = survey_key(&survey, out);
         bytes_free(&survey.readings);
     }
     bytes_free(&keys);
+    bytes_free(&failures.times);
     return status;
 }
 

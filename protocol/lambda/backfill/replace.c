@@ -126,8 +126,8 @@ const char *replace_obstacle(const struct map *map, const struct map_lambda *lam
 
 bool replace_follows(const struct map *map, const struct map_lambda *writer, const struct map_lambda *reader)
 {
-    return reader != writer && reader->outputs != NULL && stages_triggers(writer, reader) &&
-           !stages_reaches(map, reader, writer);
+    return reader != writer && reader->outputs != NULL && reader->options.limits.network == 0 &&
+           stages_triggers(writer, reader) && !stages_reaches(map, reader, writer);
 }
 
 void replace_followers(const struct map *map, const struct map_lambda *writer, bool out[STAGES_LAMBDAS_MAX])

@@ -3,7 +3,7 @@
  *
  * WAITING  Earlier stages catch up. Then the earlier results are withdrawn, apart from current values.
  * CLEARED  The live feeds pass that moment.
- * RUNNING  The events run. Then the earlier results that remain are withdrawn.
+ * RUNNING  The events run. Then the earlier results that remain are withdrawn, unless their runs have failed.
  * DONE */
 #ifndef PROTOCOL_REPLACE_H
 #define PROTOCOL_REPLACE_H
@@ -53,7 +53,8 @@ static inline struct withdrawn_range replace_range(const struct map_background *
 bool replace_has_windows(const struct map_lambda *lambda);
 /* NULL, or why the lambda's results cannot be replaced, as the rest of a sentence that begins with its name. */
 const char *replace_obstacle(const struct map *map, const struct map_lambda *lambda);
-/* Does `reader` replace its results after `writer` has? The stages of a loop do not wait for each other. */
+/* Does `reader` replace its results after `writer` has? The stages of a loop do not wait for each other, and a
+ * lambda with `network` runs again only when a user asks for it. */
 bool replace_follows(const struct map *map, const struct map_lambda *writer, const struct map_lambda *reader);
 /* Sets `out[i]` for the map's lambdas that follow `writer` through any number of stages. */
 void replace_followers(const struct map *map, const struct map_lambda *writer, bool out[STAGES_LAMBDAS_MAX]);

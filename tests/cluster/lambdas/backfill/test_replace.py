@@ -30,6 +30,7 @@ def calibrate(event, context):
 @on_prefix("SITE/cams/")
 def detect(event, context):
     time.sleep(OPTIONS.get("pause", 0))
+    assert event.deleted or event.decode() != OPTIONS.get("fails")
     if OPTIONS.get("counts"):
         context.state.put("seen", b"1")
     if not event.deleted and event.decode() % OPTIONS.get("every", 1) == 0:
@@ -87,7 +88,7 @@ class Site:
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 500)) as running:
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 500, "--lambda-caps", "network=yes")) as running:
         yield running
 
 
@@ -129,6 +130,33 @@ def test_a_join_is_refused_while_a_disabled_stage_owes_it_results(site: Site) ->
     site.cluster.cli("lambda", "enable", f"{site.name}-calibrate")
     site.client.recompute(advised)
     site.check({0: 100, 4: 400}, frames)
+
+
+@pytest.mark.parametrize("timed", [True, False])
+def test_a_run_that_fails_leaves_the_current_value(site: Site, timed: bool) -> None:
+    site.name += str(timed)
+    site.install("detect")
+    for number in 1, 3:
+        site.client.put(f"{site.name}/cams/gate", number, event_time=PAST + number * SECOND if timed else None)
+    site.await_outputs("detect")
+    wait_idle(site.cluster, f"{site.name}-detect", 2)
+    site.set("detect", "--from", "0", "--replace", timed=False, every=2, fails=3)
+    assert len(status(site.cluster, f"{site.name}-detect")["parked_events"]) == 1
+    assert [value for _, value in site.read("people/gate")] == [3] == [site.client.get(f"{site.name}/people/gate").decode()]
+    site.set("detect", "--from", "0", "--replace", timed=False, every=2, fails=1)
+    assert site.read("people/gate") == []
+
+
+def test_a_stage_with_network_gets_recomputed_results_only_if_it_asks(site: Site) -> None:
+    site.install("pair", "--network")
+    detector(site, {1: 1, 2: 2})
+    site.await_outputs("pair")
+    wait_idle(site.cluster, f"{site.name}-pair", 2)
+    site.set("detect", "--from", "0", "--replace", factor=10)
+    wait_status(site.cluster, f"{site.name}-pair", lambda now: now["counters"].get("withheld_revisions") == 2)
+    assert site.read("pairs/gate") == [(1, 1), (2, 2)]
+    site.set("pair", "--from", "0", "--replace")
+    assert site.read("pairs/gate") == [(1, 10), (2, 20)]
 
 
 def test_it_supersedes_the_range_also_where_the_new_run_writes_nothing(site: Site) -> None:
