@@ -1,5 +1,6 @@
 """The parts of the demos that need neither a network nor a store."""
 
+import dataclasses
 import random
 
 import numpy
@@ -84,3 +85,5 @@ def test_two_runs_agree_apart_from_the_last_digits_of_their_floats():
     assert agree(result(0.91286683), result(0.91286677))
     for other in result(0.9129), result(None), result(0.91286683, name="Clara"), result(0.91286683, model=2), (1, []):
         assert not agree(result(0.91286683), other)
+    fitted = dataclasses.make_dataclass("Fitted", ["error"])
+    assert agree(fitted(6.113483017638649), fitted(6.113483017638643)) and not agree(fitted(6.1), fitted(6.2))
