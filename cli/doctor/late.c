@@ -31,7 +31,7 @@ static void check_behind(struct findings *out, const json_t *status)
         const json_t *pool = json_object_iter_value(at);
         if (member_number(pool, "age_ms") >= RECENT_MS)
             continue;
-        findings_add(out, FINDING_WARNING, "late",
+        findings_add(out, FINDING_WARNING, "inputs",
                      "the readings of %s keep arriving older than its current value, which therefore stays; the last "
                      "was %lld s old",
                      member_text(pool, "key"), member_number(pool, "late_by_ms") / 1000);

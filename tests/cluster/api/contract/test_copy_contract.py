@@ -35,7 +35,8 @@ def grpc_copy(store, source, request=None, **target):
 @pytest.fixture(scope="module")
 def source(store):
     assert call(store, "PUT", "objects/from", b"old").status == 201
-    assert call(store, "PUT", "objects/from", b"new", Content_Type="text/plain", Content_Encoding="br", Sluice_Labels="a=1", Sluice_Object_Time=TAKEN).status == 200
+    assert call(store, "PUT", "objects/from", b"new", Content_Type="text/plain", Content_Encoding="br", Sluice_Labels="a=1", Sluice_Object_Time=TAKEN,
+                If_Match="*").status == 200
     return "from"
 
 

@@ -15,7 +15,7 @@ def store():
     with Mixed(nodes=1) as cluster:
         cluster.wait_level(LEVEL)
         for value, hour in (2, "06"), (1, "05"):  # the two clocks order these differently
-            cluster.cli("put", "barn/a", "--event-time", f"2024-03-01T{hour}:00:00Z", input=str(value))
+            cluster.cli("put", "barn/a", "--event-time", f"2024-03-01T{hour}:00:00Z", *["--if-match", "1"] * (value == 1), input=str(value))
         cluster.cli("put", "barnyard", input="9")
         yield cluster
 

@@ -44,9 +44,9 @@ def test_a_full_quota_costs_only_its_own_series(db, limit):
     assert db.count("v") == 600
 
 
-def test_too_many_points_at_one_time_cost_only_the_excess(db):
-    assert write_partly(db, [f"m v={i} {T0}" for i in range(1026)] + [f"m v=1 {T0 + 1}", f"n v=1 {T0}"], "line 1025") == (2, 1026)
-    assert db.count("v") == 1026
+def test_any_number_of_lines_make_one_point(db):
+    assert db.write("\n".join([f"m v={i} {T0}" for i in range(1026)] + [f"m v=1 {T0 + 1}", f"n v=1 {T0}"])).status == 204
+    assert db.readings() == [("m", T0, {"v": 1025}), ("m", T0 + 1, {"v": 1}), ("n", T0, {"v": 1})]
 
 
 def test_old_points_without_room_cost_no_new_ones(db):

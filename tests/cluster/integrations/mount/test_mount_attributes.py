@@ -11,7 +11,7 @@ FIXED = ["key", "version", "etag", "time", "event_time", "content_encoding"]
 
 
 def test_the_metadata_of_the_latest_version(store, top):
-    store.put("farm/cow", b"1")
+    store.put("farm/cow", b"1", Sluice_Object_Time="2020-01-01T00:00:00Z")
     assert os.getxattr(top / "farm/cow", "user.sluice.version") == b"1"
     with fails(errno.ENODATA):
         os.getxattr(top / "farm/cow", "user.sluice.content_encoding")

@@ -87,7 +87,7 @@ def test_equal_late_and_refused_messages_share_syncs_with_the_others(tmp_path):
         site.flush(device)
         assert cluster.status()["nodes"][0]["log"]["batches"] - before < 200
         assert_stored(site, [each for each in messages if len(each[1]) < 3000])
-        assert cluster.http().get(site.quote("in/a")).body == messages[-1][1]
+        assert cluster.http().get(site.quote("in/a")).body == messages[0][1]
         assert [each["size"] for each in site.dead_letters()] == [3000] * 3
 
 

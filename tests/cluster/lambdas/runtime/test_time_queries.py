@@ -85,7 +85,7 @@ class Model:
         if event_time:
             found = [each for each in self.of(key, "event") if each["event"] <= event_time]
         else:
-            found = [each for each in self.of(key) if each["commit"] <= at and version in (None, each["version"])]
+            found = [each for each in self.of(key) if each["commit"] <= at and (each["version"] == version if version else each["current"])]
         return shown(found[-1]) if found and found[-1]["value"] is not None else None
 
     def snapshot(self, keys, **when):
@@ -118,6 +118,7 @@ def stored_versions(cluster, prefix):
     page = client.call("GET", f"/v1/history?prefix={prefix}&limit=10000").json
     assert not page.get("cursor")
     return [{"key": each["key"], "version": each["version"], "commit": int(each["time_ns"]), "event": int(each["object_time_ns"]),
+             "current": "sluice/backdated" not in each.get("labels", {}),
              "value": None if each.get("deleted") else client.get(each["key"], f"?version={each['version']}").body.decode()} for each in page["versions"]]
 
 

@@ -42,7 +42,8 @@ class Store:
                 {"op": "put", "key": self.key(i), "data": base64.b64encode(draw.randbytes(40)).decode()} for i in range(first, first + 200)]})
         for i in range(40):
             late = 5 * (i % 7 == 4)
-            self.call("PUT", "objects/old/sensor", b"%d" % i, Sluice_Object_Time=str(EVENT_NS + (i - late) * 1000 + i))
+            self.call("PUT", "objects/old/sensor", b"%d" % i, Sluice_Object_Time=str(EVENT_NS + (i - late) * 1000 + i),
+                      **({"If_Match": "*"} if late else {}))  # after a backdated put, a new leader would read all keys into its cache
             self.time = self.call("PUT", f"objects/old/value/{i % 3}", draw.randbytes(1024)).json["time_ns"]
         self.frames = [draw.randbytes(size) for size in (100_000, 600_000, 1_500_000)]
         for i, frame in enumerate(self.frames):

@@ -151,7 +151,7 @@ def test_the_holes_of_a_filter_are_no_loss_to_retention(site):
     put_pool(site, "brief", {"shards": 1, "retention": {"count": 20}})
     now = time.time_ns()
     for n in range(40):
-        site.client.put("brief/a", {"n": n}, event_time=now - n % 2 * 10 * SECOND)
+        site.client.put("brief/a", {"n": n}, event_time=now - n % 2 * 10 * SECOND, if_match="*" if n else None)  # so each counts toward the limit
     wait_for(lambda: site.http().get("brief/a", "?version=20").status == 410, 60, "retention does not begin")
     assert exported(site, "brief/", "--from", now) == exported(site, "brief/a", "--from", now) == [*range(20, 40, 2)]
 

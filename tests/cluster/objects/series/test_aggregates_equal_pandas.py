@@ -21,7 +21,7 @@ CLOCKS = {"commit": "platform", "event": "object"}
 
 def write(client, keys, draw, now, rounds):
     """A row for each version. The pool's lateness is 30 days, and `now` is the sensors' clock."""
-    rows, deleted = [], set(keys)
+    rows, deleted = [], {key for key in keys if not any(client.list(key))}
     for _ in range(rounds):
         now += draw.choices([0, MINUTE, 300 * MINUTE], [5, 93, 2])[0]
         writes, numbers = [], []
@@ -29,8 +29,9 @@ def write(client, keys, draw, now, rounds):
             event = now - draw.choices([0, draw.randrange(200 * MINUTE), 60_000 * MINUTE], [80, 15, 5])[0]
             number = draw.choice([draw.randint(-9, 99), round(draw.gauss(20, 5), 2), draw.uniform(-1e3, 1e3)])
             value = draw.choices([{"id": "a", "t": number}, {"note": "x" * 300, "t": number}, {"t": None}, {"t": "7"}, {}, None], [80, 4, 4, 4, 4, 4 * (key not in deleted)])[0]
+            condition = None if key in deleted else "*"  # so none is backdated, and each counts toward the limit
             (deleted.add if value is None else deleted.discard)(key)
-            writes.append(sluice.Delete(key, event_time=event) if value is None else sluice.Put(key, value, event_time=event))
+            writes.append(sluice.Delete(key, event_time=event) if value is None else sluice.Put(key, value, event_time=event, if_match=condition))
             numbers.append(number if value and value["t"] is number else numpy.nan)
         rows += [(each.key, each.version, each.time_ns, each.object_time_ns, each.late, each.deleted, number)
                  for each, number in zip(client.batch(writes), numbers, strict=True)]

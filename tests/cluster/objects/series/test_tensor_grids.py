@@ -77,7 +77,7 @@ def test_a_dense_grid_is_scanned_and_a_sparse_one_is_sampled(cluster, client, po
 def test_a_grid_over_removed_versions_fails_as_its_instants_do(cluster, client, pool, monkeypatch):
     client.put_pool(pool, shards=1)
     for second in [30, *range(10), *range(31, 40), *range(10, 30)]:
-        client.put(f"{pool}/a", second, event_time=T0 + second * S)
+        client.put(f"{pool}/a", second, event_time=T0 + second * S, if_match="*" if second < 30 else None)  # so each counts toward the limit
     cluster.cli("pool", "set", "--yes", pool, "--policy", '{"retention": {"count": 29}}')
     wait_for(lambda: len(client.tensor(f"{pool}/a")) == 29, 60, "retention removes nothing")
     tensor, outcomes = client.tensor(f"{pool}/a", clock="event"), []

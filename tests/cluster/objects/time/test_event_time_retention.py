@@ -8,7 +8,7 @@ import sluice
 from harness import Cluster
 from lambda_upload import install_lambda
 from ledger import make_pool
-from reads_kit import put, result
+from reads_kit import result
 from waiting import wait_for
 
 SECOND = 10**9
@@ -30,8 +30,9 @@ def cluster():
         make_pool(cluster, "two", shards=1, retention={"count": 2})
         http = cluster.http()
         for key, seconds in readings.items():
-            for each in seconds:
-                put(http, key, str(each).encode(), START + each * SECOND)
+            for number, each in enumerate(seconds):  # with a condition, each becomes current and counts toward the limit
+                condition = {"If_Match": "*"} if number else {}
+                assert http.put(key, str(each).encode(), Sluice_Object_Time=str(START + each * SECOND), **condition).status < 300
         wait_for(lambda: all(http.call("GET", f"/v1/objects/{key}?version=2").status == 410 for key in readings))
         cluster.nodes[1].kill()
         cluster.nodes[1].start()

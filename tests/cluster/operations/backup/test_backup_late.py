@@ -197,8 +197,9 @@ def write_around_holds(source):
             for write in plan.split("|")[part]:
                 if write == "d":
                     source.delete(key)
-                else:
-                    report(source, key, source.now() - (write == "l") * 24 * HOUR)
+                else:  # without history, a backup would store the current value under a backdated version's number
+                    at = source.now() - (write == "l") * 24 * HOUR
+                    source.put(key, str(random.getrandbits(48)), Sluice_Object_Time=str(at), **({} if read(source, key) == 404 else {"If_Match": "*"}))
         if part < 2:
             held.append(source.ok("PUT", f"holds/h{part}", {})["at_ns"])
     return keys, held
