@@ -41,6 +41,14 @@ def test_puts_large_values_and_deletes_are_published(site):
     assert device.take(2) == [("out/a", large), ("out/a", b"")]
 
 
+def test_an_old_command_is_not_published(site):
+    site.bridge("--publish", f"{site.name}/out").up()
+    device = site.device("#")
+    for value, second in (b"off", 1700000005), (b"on", 1700000000), (b"half", 1700000009):
+        site.write("out/pump", value, Sluice_Object_Time=f"{second}s")
+    assert device.take(2) == [("out/pump", b"off"), ("out/pump", b"half")]
+
+
 def test_two_bridges_on_the_same_topics_do_not_loop(site):
     for name in "ab":
         site.bridge("--subscribe", "#", "--publish", site.name, name=site.name + name).up()

@@ -72,18 +72,21 @@ def test_replicas_agree_on_what_counts_before_and_after_the_level_rises(stop):
 
 
 @pytest.mark.deep
-def test_the_window_of_a_sensor_that_is_behind_waits_for_all_its_readings(cluster, client):
-    strict_pool(client, "behind", "5s")
-    install_lambda(cluster, "behind", """
+@pytest.mark.parametrize("name", ["behind", "backdated"])
+def test_the_window_of_a_sensor_that_is_behind_waits_for_all_its_readings(cluster, client, name):
+    strict_pool(client, name, "5s")
+    if name == "backdated":
+        client.put(f"{name}/a", 1)
+    install_lambda(cluster, name, f"""
 from sluice_lambda import on_window
-@on_window(key="behind/a", size=15)
+@on_window(key="{name}/a", size=15)
 def count(window, context):
-    context.put("counted/a", len([*window.versions()]))
+    context.put("counted/{name}", len([*window.versions()]))
 """)
-    opened = client.put("behind/a", 1, event_time=PAST).time_ns
+    opened = client.put(f"{name}/a", 1, event_time=PAST).time_ns
     time.sleep(11)  # longer than an import's window waits
-    second = client.put("behind/a", 1, event_time=PAST + 11 * SECOND).time_ns
-    [result] = results(client, "counted/a", 1)
+    second = client.put(f"{name}/a", 1, event_time=PAST + 11 * SECOND).time_ns
+    [result] = results(client, f"counted/{name}", 1)
     assert result.time_ns >= opened + 20 * SECOND and result.object_time_ns == PAST + 15 * SECOND - 1
     assert result.decode() == 2 or second > opened + 20 * SECOND
 
