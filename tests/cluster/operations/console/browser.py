@@ -92,11 +92,14 @@ class Browser:
     def click(self, selector, text=None):
         def attempt():
             target = self.find(selector, text)
+            # The page can show the result of a dialog's request before the dialog has its answer and closes.
+            if self.run("return !args[0].closest('dialog') && document.querySelector('dialog:modal') !== null", target):
+                return False
             self.run("args[0].scrollIntoView({block: 'nearest', inline: 'nearest'})", target)
             target.click()
             return True
 
-        self.until(attempt)
+        self.until(attempt, what="no dialog covers the page")
 
     def fill(self, selector, text, enter=False):
         self.find(selector).send_keys("\ue009a\ue000\ue003")  # Ctrl+A, Backspace

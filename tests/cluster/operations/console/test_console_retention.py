@@ -13,7 +13,8 @@ def test_a_plot_by_event_time_shows_the_retained_readings(page):
         make_pool(cluster, "plant", shards=1, retention={"count": 3})
         http = cluster.http()
         for second in 1, 5, 3, 6, 7:
-            put(http, "plant/boiler", str(second), Sluice_Object_Time=f"{1_700_000_000 + second}s")
+            current = {"If_Match": "*"} if second == 3 else {}
+            put(http, "plant/boiler", str(second), Sluice_Object_Time=f"{1_700_000_000 + second}s", **current)
         wait_for(lambda: http.call("GET", "/v1/objects/plant/boiler?version=2").status == 410)
         page.open(cluster.http_port, "objects?prefix=plant/&key=plant/boiler&clock=object")
         page.until(lambda: page.run(PLOTTED) == [3, 6, 7])

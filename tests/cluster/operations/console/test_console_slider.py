@@ -27,7 +27,8 @@ def expected(versions, state):
     field = "object_time_ns" if state["clock"] == "object" else "time_ns"
     tiles = dict.fromkeys(each["key"] for each in versions)
     for each in sorted(versions, key=lambda each: int(each[field])):
-        if int(each[field]) <= int(state["at"]):
+        counts = state["clock"] == "object" or "sluice/backdated" not in each.get("labels", {})
+        if counts and int(each[field]) <= int(state["at"]):
             tiles[each["key"]] = each["look"]
     return tiles
 
