@@ -11,7 +11,7 @@ from history_kit import hasty
 from shared_kit import limit
 
 KEYS = [f"{prefix}/{number}" for prefix in ("cows", "aged", "counted", "aged/kept") for number in range(3)]
-Version = collections.namedtuple("Version", "time event_time value")  # a delete has the value None
+Version = collections.namedtuple("Version", "time event_time value backdated", defaults=[False])  # a delete has the value None
 
 
 def change(site, draw, versions):
@@ -21,11 +21,16 @@ def change(site, draw, versions):
         versions[key].append(Version(at, at, None))
         return
     value, event_time = b"%x" % draw.getrandbits(32), site.now() - draw.choice([1, 1, 1, 50, 500, -20]) * 10**6
-    versions[key].append(Version(site.put(key, value, Sluice_Object_Time=str(event_time)), event_time, value))
+    made = site.ok("PUT", f"objects/{key}", value, Sluice_Object_Time=str(event_time))
+    versions[key].append(Version(int(made["time_ns"]), event_time, value, "sluice/backdated" in made.get("labels", {})))
 
 
 def value_of(versions):
     return versions[-1].value if versions else None
+
+
+def current_at(versions, time_ns):
+    return value_of([each for each in versions if each.time <= time_ns and not each.backdated])
 
 
 def read(site, key, query=""):
@@ -38,11 +43,12 @@ def compare(site, versions, at, complete):
     for key, all_versions in versions.items():
         known = [each for each in all_versions if each.time <= at]
         exact = key.startswith(("cows/", "aged/kept/"))
-        assert read(site, key) in ([value_of(known)] if complete or exact else [value_of(known), None]), key
+        current = current_at(known, at)
+        assert read(site, key) in ([current] if complete or exact else [current, None]), key
         # Retention may remove a deleted key altogether, and a restored store then knows nothing of it.
         lacking = [] if exact else [410] if complete and all(each.value for each in all_versions) else [410, None]
         for version in known:
-            assert read(site, key, f"?at={version.time}") in [version.value, *lacking], (key, version)
+            assert read(site, key, f"?at={version.time}") in [current_at(known, version.time), *lacking], (key, version)
             readings = sorted((each for each in known if each.event_time <= version.event_time), key=lambda each: each.event_time)
             assert read(site, key, f"?clock=event&at={version.event_time}") in [value_of(readings), *lacking], (key, version)
 
