@@ -36,6 +36,8 @@ def pipeline(cluster, name, cut, **more):
         "cut": cut, "edges": [{"from": source, "to": target} for source, target in edges],
         "vertices": [*({"name": source, "prefix": f"{name}/{source}/", "lambda": "witness", "config": settings(source, target), **more}
                        for source, target in edges), {"name": "d", "prefix": f"{name}/d/"}]})
+    # A stage's previous version handles events until the new one has loaded.
+    cluster.wait_for(lambda: call(cluster, "GET", f"/v1/graphs/{name}").json["state"] == "active", PATIENCE_S, f"{name} is not active")
 
 
 @pytest.fixture(scope="module")
