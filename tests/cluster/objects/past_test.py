@@ -27,7 +27,7 @@ POOLS = {
 }
 NDJSON = "application/x-ndjson"
 
-Version = collections.namedtuple("Version", "key number time object_time value")  # value None: a tombstone
+Version = collections.namedtuple("Version", "key number time object_time value backdated")  # value None: a tombstone
 
 
 class Gone(Exception):
@@ -76,7 +76,7 @@ class Witness:
     def write(self):
         key = f"{self.pool}/{min(int(self.random.expovariate(0.6)), 11)}"  # some are left alone for long
         known = self.versions[key]
-        old = known[-1].value if known else None
+        old = next((each.value for each in reversed(known) if not each.backdated), None)
         method, kind, body, value = self.change(old)
         seen = {"Sluice_Object_Time": time.time_ns() - self.random.randrange(1300000000)} if self.random.random() < 0.3 else {}
         answer = self.call(method, f"/v1/objects/{key}", body, Content_Type=kind, Idempotency_Key=len(self.times), **seen)
@@ -84,7 +84,7 @@ class Witness:
         made = answer.json
         last = known[-1].number if known else 0
         assert made["version"] == last + 1 or (old is None and made["version"] > last), f"{made} follows {last}"
-        known.append(Version(key, made["version"], int(made["time_ns"]), int(made["object_time_ns"]), value))
+        known.append(Version(key, made["version"], int(made["time_ns"]), int(made["object_time_ns"]), value, "sluice/backdated" in made.get("labels", {})))
         self.times.append(known[-1].time)
 
     def shown(self, key, at, clock):
@@ -92,7 +92,7 @@ class Witness:
         if clock == "object":
             found = max((each for each in self.versions[key] if each.object_time <= at), key=lambda each: (each.object_time, each.number), default=None)
         else:
-            found = next((each for each in reversed(self.versions[key]) if each.time <= at), None)
+            found = next((each for each in reversed(self.versions[key]) if each.time <= at and not each.backdated), None)
         return None if found is None or found.value is None else found
 
     def may_be_forgotten(self, key, at):
