@@ -164,6 +164,15 @@ static enum sluice_status check_spare(const struct machine *self, const struct w
     return status;
 }
 
+/* Reads show the remaining reading in the place of a withdrawn value, so an importer can try to restate that one. Both
+ * would count once retention has removed the withdrawn value. */
+static bool restates_remaining(const struct machine *self, const struct wire_operation_view *view)
+{
+    const struct stored_type type = stored_type_read(view->content_type, view->operation->content_type_size);
+    return self->order == ORDER_COUNTS_LATE &&
+           labels_restated(type.labels, type.labels_size, view->operation->object_time);
+}
+
 /* Is the key's current value as a guarded put assumes? */
 static enum sluice_status check_current(const struct machine *self, const struct wire_operation_view *view, bool *holds)
 {
@@ -199,8 +208,8 @@ static enum sluice_status check_current(const struct machine *self, const struct
     bool withdrawn = false;
     if (condition.restates && machine_has_corrections(self) && (current.flags & VERSION_TOMBSTONE) == 0)
         status = versions_superseded(self->versions, &current, &withdrawn);
-    if (withdrawn) /* only a reinstatement names the latest version */
-        *holds = condition.follows == latest;
+    if (withdrawn) /* a reinstatement names the latest version */
+        *holds = condition.follows == latest && !restates_remaining(self, view);
     else if (condition.restates)
         *holds =
             current.version == condition.follows && current.version < latest && current.value_size == put->value_size;
