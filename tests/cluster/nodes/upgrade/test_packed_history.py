@@ -16,12 +16,12 @@ VERSIONS = 40
 
 
 def write(cluster, written):
-    """Every seventh event time lies before the previous ones."""
+    """Every seventh event time lies before the previous ones. With a condition, its version counts toward a limit like those."""
     http, values = cluster.http(), random.Random(len(written["farm/reading"]))
     for number in range(VERSIONS):
         for key, size in SIZES.items():
             value, event_ns = values.randbytes(size), time.time_ns() - (50_000_000 if number % 7 == 6 else 0)
-            result = ok(http.put(key, value, Sluice_Object_Time=event_ns)).json
+            result = ok(http.put(key, value, Sluice_Object_Time=event_ns, **({"If_Match": "*"} if number else {}))).json
             written[key].append({**result, "value": value, "event_ns": event_ns})
 
 
