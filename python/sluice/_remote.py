@@ -15,7 +15,7 @@ from . import _http, _large, _objects
 from ._errors import Error, Gone, NotFound, Unavailable
 from ._http import Request, Transport
 from ._objects import Object
-from ._source import Scan, Source, Unsuited, consecutive
+from ._source import BACKDATED, Scan, Source, Unsuited, consecutive
 from ._time import LATEST, Clock, to_text
 
 T = TypeVar("T")
@@ -133,6 +133,9 @@ class RemoteSource(Source):
         except NotFound:
             return
         yield from found
+
+    def has_backdated(self, key: str, start: int, end: int) -> bool:
+        return any(BACKDATED in each.labels for each in self.history(key, "commit", start, end, labels=[BACKDATED]))
 
     def sample(self, key: str, clock: Clock, instants: range) -> list[Object]:
         query = {"clock": API_CLOCK[clock], "from": to_text(instants[0]), "to": to_text(instants[-1]), "step": min(instants.step, 2**63 - 1)}

@@ -11,6 +11,8 @@ from . import _time
 from ._objects import Object
 from ._time import Clock
 
+BACKDATED = "sluice/backdated"
+
 
 class Unsuited(Exception):
     """The values cannot travel as arrays, or the store is too old for that. The caller reads them one by one."""
@@ -77,6 +79,10 @@ class Source(abc.ABC):
     @abc.abstractmethod
     def load(self, versions: Sequence[Object]) -> Generator[Object, None, None]:
         """Distinct versions of one key, given in order of their numbers, with their values."""
+
+    def has_backdated(self, key: str, start: int, end: int) -> bool:
+        """Was a version that did not become current committed between these timestamps?"""
+        return any(BACKDATED in each.labels for each in self.history(key, "commit", start, end))
 
     def scan(self, scan: Scan) -> Iterator[bytes | memoryview]:
         """The data of each page."""

@@ -13,7 +13,7 @@ from . import _time
 from ._objects import Object
 from ._rows import Rows as Rows
 from ._rows import packed
-from ._source import Cut, Scan, Source, Unsuited, is_reading, time_of
+from ._source import BACKDATED, Cut, Scan, Source, Unsuited, is_reading, time_of
 from ._time import Clock
 from .video import _groups
 
@@ -22,7 +22,6 @@ STRIDE_MAX = 999_999  # a larger whole number is probably meant as nanoseconds
 SEEKS_MAX = 8  # up to this many times are looked up one by one
 RUN_SEEKS_MAX = 1024  # the same for a grid in a lambda, whose queries are cheap and whose scans read whole pages
 GRID_DENSITY = 32  # up to this many versions for each instant of a grid, a scan of all is cheaper than a query for each instant
-BACKDATED = "sluice/backdated"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -146,10 +145,11 @@ class Timeline:
         list(self.source.history(self.key, self.clock, time, time, limit=1))
 
     def _has_every_state(self, rows: Rows, before: list[Object], end: int, cut: int) -> bool:
-        """A scan leaves out superseded readings, which were still the key's value at their own commit timestamps."""
+        """A scan has backdated readings, which never were the key's value. It lacks superseded ones, which were."""
         first, last = before[0] if before else self.edge(end, cut, last=False), self.edge(end, cut, last=True)
         return first is None or last is None or (len(rows.times) == last.version - first.version + 1 and
-                                                 {BACKDATED, "sluice/restated"}.isdisjoint([*first.labels, *last.labels]))
+                                                 "sluice/restated" not in [*first.labels, *last.labels] and
+                                                 not self.source.has_backdated(self.key, first.time_ns, last.time_ns))
 
     def _scanned(self, before: list[Object], first: int, last: int, cut: int, rows_max: int = 0) -> Rows | None:
         """The rows that answer every time from `first` to `last`, if one scan can find them. `before` has the version as of `first`."""

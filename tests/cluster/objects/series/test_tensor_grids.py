@@ -63,6 +63,13 @@ def test_a_grid_equals_its_instants_with_gaps_deletes_and_corrections(client, po
         assert scanned == sampled != "gone"
 
 
+def test_a_grid_by_commit_timestamp_shows_no_backdated_put(client, pool):
+    times = [client.put(pool, second, event_time=T0 + second * S).time_ns for second in (5, 1, 7)]
+    tensor = client.tensor(pool, clock="commit")
+    step = timedelta(microseconds=max(1, min(times[1] - times[0], times[2] - times[1]) // 1000 // 50))
+    assert set(tensor[times[0]:times[2]:step].numpy().tolist()) == {5}
+
+
 def test_a_dense_grid_is_scanned_and_a_sparse_one_is_sampled(cluster, client, pool):
     client.put_many((pool, i, T0 + i * S) for i in range(2000))
     for step, is_sampled in (2, False), (100, True):
