@@ -70,8 +70,10 @@ static void tick(struct sim_event *event)
 void sim_delayed_start(void)
 {
     memset(&sensor, 0, sizeof(sensor));
-    if (sim.seed % 13 != 3 || sim.user_count == 0 || sim.memory_only || sim_founded_level() < COUNTS_LATE_LEVEL)
+    if (sim.seed % 26 != 22 || sim.user_count == 0 || sim.memory_only)
         return;
+    if (sim_founded_level() < COUNTS_LATE_LEVEL)
+        sim_fail("delayed: its seeds must found their clusters at a level that backdates plain puts");
     random_seed(&sensor.random, sim.seed ^ UINT64_C(0x64656c61));
     sim_after(TICK_NS, tick, NULL);
 }
