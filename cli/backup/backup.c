@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -163,9 +164,24 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
 
 /* --- What comes --------------------------------------------------------------------------------------------------- */
 
+/* A node that shares the disk waits in each sync for what is being written. The backup therefore keeps only one piece
+ * under way. The wait takes a write error that the last sync would no longer report. */
+static bool write_in_pieces(FILE *out, const struct bytes *data)
+{
+    constexpr size_t piece = 256U << 10;
+    for (size_t at = 0; at < data->size; at += piece) {
+        const size_t size = MIN(piece, data->size - at);
+        if (fwrite(data->data + at, 1, size, out) != size || fflush(out) != 0 ||
+            (sync_file_range(fileno(out), 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) != 0 &&
+             errno != ESPIPE && errno != ENOSYS))
+            return false;
+    }
+    return true;
+}
+
 static bool write_held(struct backup *self)
 {
-    if (fwrite(self->held.data, 1, self->held.size, self->out) != self->held.size) {
+    if (!write_in_pieces(self->out, &self->held)) {
         cli_complain(&self->common, "the backup cannot be written: %s", strerror(errno));
         self->failed = true;
         return false;
