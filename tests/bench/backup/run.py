@@ -110,10 +110,9 @@ def p99_of_puts(store: Store, folder: pathlib.Path, seconds: float, during_backu
     def back_up(_: object) -> None:
         while not backups.stopping.is_set():
             store.cli("backup", folder)
-            shutil.rmtree(folder)
 
     backups = Busy(back_up, [None] * during_backups)
-    with backups:
+    with backups:  # their files stay until the end, because deleting a large one can stall the disk too
         return store.load("--prefix=puts/", "--rate=500", "--warm=0.5", f"--seconds={seconds}")["p99_us"] / 1000
 
 
