@@ -79,6 +79,8 @@ class StorageLoad:
         headers = {"Idempotency_Key": f"load-{next(self.numbers)}"} if keyed else {}
         headers |= {"Content_Type": "application/vnd.sluice.append"} if patch else {}
         headers |= {"Sluice_Object_Time": str(event_ns)} if event_ns else {}
+        # Where retention waits, the leader restates the current value after a backdated put, which takes a number.
+        headers |= {"If_Match": "*"} if event_ns and key.startswith("brief/") and self.latest(key) else {}
 
         def send(client):
             return int(self.call(client, "PATCH" if patch else "PUT", f"objects/{key}", patch or value, **headers).json["version"])

@@ -79,6 +79,8 @@ class Witness:
         old = next((each.value for each in reversed(known) if not each.backdated), None)
         method, kind, body, value = self.change(old)
         seen = {"Sluice_Object_Time": time.time_ns() - self.random.randrange(1300000000)} if self.random.random() < 0.3 else {}
+        if seen and old is not None and self.pool != "all":  # or retention would have the leader restate `old`, as a version of its own
+            seen["If_Match"] = "*"
         answer = self.call(method, f"/v1/objects/{key}", body, Content_Type=kind, Idempotency_Key=len(self.times), **seen)
         assert answer.status in (200, 201), answer.body
         made = answer.json

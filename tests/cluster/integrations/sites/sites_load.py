@@ -96,7 +96,8 @@ class Writer(Loop):
         labels = {"site": self.site.name, "step": str(self.steps)} if self.draw.random() < 0.8 else {}
         event_ns = time.time_ns() - self.draw.randrange(10**10)
         trace = f"00-{self.draw.randbytes(16).hex()}-{self.draw.randbytes(8).hex()}-01"
-        time_ns = self.write("PUT", key, value, Content_Type=content_type, Sluice_Object_Time=str(event_ns),
+        becomes_current = {"If_Match": "*"} if key in self.record and self.record[key][-1].digest else {}
+        time_ns = self.write("PUT", key, value, Content_Type=content_type, Sluice_Object_Time=str(event_ns), **becomes_current,
                              Sluice_Labels=",".join(map("=".join, labels.items())), traceparent=trace)
         self.record.setdefault(key, []).append(Version(time_ns, digest(value), content_type, labels, event_ns, trace))
 
