@@ -46,6 +46,7 @@ class Scenario:
         self.network.set_weather(self.seed, LOSS_PERMILLE)
         in_parallel(Site.start, self.network.sites)
         self.centre.call("POST", "/v1/lambdas?name=witness", WITNESS, Content_Type="text/x-python", Sluice_Timeout="25s")
+        self.centre.call("PATCH", "/v1/lambdas/witness", b'{"deletes": true}', Content_Type="application/json", Sluice_Timeout="25s")
         for writer in self.writers.values():
             writer.start()
         in_parallel(self.connect, self.edges)
