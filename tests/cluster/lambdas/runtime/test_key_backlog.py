@@ -184,7 +184,7 @@ def test_a_batch_that_waits_for_room_finishes_after_a_change_to_the_order_key(cl
     set_quota(cluster.http(), "out/unbatched", bytes=1)
     put_all(cluster, ["unbatched/a"] * 600)
     wait_status(cluster, "unbatched", lambda now: now["stalled"])
-    install(cluster, tmp_path, "unbatched", is_open=True)
+    install(cluster, tmp_path, "unbatched", "--reset", "all", is_open=True)
     put_all(cluster, ["unbatched/a"] * 50)
     wait_status(cluster, "unbatched", lambda now: now["events"] < 650 and now["queued"] > 616)
     set_quota(cluster.http(), "out/unbatched", bytes=1 << 30)
