@@ -8,6 +8,7 @@ import urllib.parse
 import schemathesis
 
 schemathesis.serializer.alias("application/vnd.sluice.backup", "application/octet-stream")
+schemathesis.serializer.alias("application/x-protobuf", "application/octet-stream")
 schemathesis.serializer.alias("application/x-ndjson", "text/plain")
 numbers = itertools.count()
 HEAD_BYTES_MAX = 8000

@@ -151,7 +151,7 @@ def test_readings_that_an_outage_delays_beyond_the_lateness_count_after_a_recomp
             with pytest.warns(sluice.InputWarning):
                 assert barn.client.put(barn.key, 9, event_time=time.time_ns() - 2 * 3600 * S).late
         barn.recompute([barn.join, barn.window])
-        assert (barn.farm.pair(2)["weight"], barn.totals()) == (2, [1, 2])
+        assert (barn.farm.pair(2)["weight"], barn.totals()) == (2, [9, 1, 2])
 
 
 @pytest.mark.long
@@ -163,5 +163,5 @@ def test_a_mirror_that_is_no_source_warns_of_late_readings(sites: tuple[Site, Si
         wait_for(lambda: remedy in barn.target.gateway.log.read_text(), PATIENCE_S, "no warning")
         barn.client.put_many([(barn.key, 2, time.time_ns() - 2 * 3600 * S)], backfill=True)
         barn.mirror.catch_up()
-        assert not list(sluice.Client(barn.target.url).history(f"{barn.mirror.into}scale", clock="event"))
+        assert [each.version for each in sluice.Client(barn.target.url).history(f"{barn.mirror.into}scale", clock="event")] == [2, 1]
         assert barn.target.gateway.log.read_text().count(remedy) == 1

@@ -12,7 +12,7 @@ from farm import install, module
 from harness import Cluster, Empty
 from lambda_upload import install_lambda, lambda_status
 from large_kit import CHUNK, MIB, SIZE, append, begin, commit, content, hurry, same, stored, uploads
-from sluice_cli import AS_COPY, start_cli
+from sluice_cli import start_cli
 
 pytestmark = pytest.mark.deep
 VALUE = content(1)
@@ -93,7 +93,7 @@ def test_a_slow_backup_keeps_the_chunks_that_it_has_yet_to_read(nodes, tmp_path)
         client = cluster.http()
         pool(cluster, "counted", count=1)
         first, pinned = put(cluster, "first"), put(cluster, "counted/clip")
-        with start_cli("backup", AS_COPY, "-", url=cluster.url, stdout=subprocess.PIPE) as backup:
+        with start_cli("backup", "--no-history", "-", url=cluster.url, stdout=subprocess.PIPE) as backup:
             assert backup.stdout.peek(1)
             assert client.put("counted/clip", b"small").status == 200
             later = put(cluster, "counted/clip", status=200)

@@ -84,5 +84,6 @@ def test_old_failures_are_forgotten(store):
     install(store, "once", 0)
     put(store, "once/bad")
     wait_status(store, "once", lambda now: now["parked"] == 1 and now["health"]["status"] == "failing")
+    store.cli("lambda", "skip", "once")  # or each retry would fail anew
     store.wait_for(lambda: lambda_status(store, "once")["health"]["failed_share"] == 0, 60, "the failures stay")
     assert lambda_status(store, "once")["health"]["status"] == "ok"
