@@ -361,7 +361,8 @@ def test_large_models_and_folders_are_tried_and_leave_no_trace(cluster: Cluster,
     site.apply("a", "a2", size)
     assert site.ask() == ["a", "a2", 2, False]
     history = site.client.call("GET", f"/v1/history?prefix={site.key}").json["versions"]
-    assert sorted((each["key"], each["version"], each["labels"]["stage"]) for each in history) == [(site.key, number, "test") for number in (1, 2)]
+    assert all(each["labels"].pop("sluice/applied") for each in history)
+    assert sorted((each["key"], each["version"], each["labels"]) for each in history) == [(site.key, number, {"stage": "test"}) for number in (1, 2)]
 
 
 @pytest.mark.deep
