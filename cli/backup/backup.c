@@ -19,6 +19,7 @@
 #include "cli/common/http.h"
 #include "cli/common/partial.h"
 #include "core/base/clock.h"
+#include "core/base/system/files.h"
 #include "core/base/text_file.h"
 
 #define SILENCE_SECONDS 600 /* a block may be of many shards' answers, each of which may take the timeout */
@@ -165,15 +166,14 @@ static error_t parse_backup(int key, char *arg, struct argp_state *state)
 /* --- What comes --------------------------------------------------------------------------------------------------- */
 
 /* A node that shares the disk waits in each sync for what is being written. The backup therefore keeps only one piece
- * under way. The wait takes a write error that the last sync would no longer report. */
+ * under way. */
 static bool write_in_pieces(FILE *out, const struct bytes *data)
 {
     constexpr size_t piece = 256U << 10;
     for (size_t at = 0; at < data->size; at += piece) {
         const size_t size = MIN(piece, data->size - at);
         if (fwrite(data->data + at, 1, size, out) != size || fflush(out) != 0 ||
-            (sync_file_range(fileno(out), 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) != 0 &&
-             errno != ESPIPE && errno != ENOSYS))
+            (!files_write_behind(fileno(out)) && errno != ESPIPE))
             return false;
     }
     return true;

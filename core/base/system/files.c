@@ -55,6 +55,11 @@ bool files_sync_directory(const char *path)
     return synced;
 }
 
+bool files_write_behind(int fd)
+{
+    return sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 || errno == ENOSYS;
+}
+
 bool files_own_program(char out[PATH_MAX])
 {
     static const char unlinked[] = " (deleted)"; /* see proc(5) */

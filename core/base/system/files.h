@@ -1,4 +1,4 @@
-/* How many files and connections this process may have open, and syncing directories. Any thread may call. */
+/* How many files and connections this process may have open, and syncing files. Any thread may call. */
 #ifndef BASE_FILES_H
 #define BASE_FILES_H
 
@@ -16,6 +16,9 @@ uint32_t files_for_values(void);
 uint32_t files_for_connections(bool with_store);
 /* Makes the creations, renames and removals in a directory durable. False: errno says why not. */
 bool files_sync_directory(const char *path);
+/* Waits for the file's writes that are under way, and starts the others. False: errno says why not; a later sync no
+ * longer reports that error. */
+bool files_write_behind(int fd);
 /* The path of this program, also after an upgrade has replaced its file. False: errno says why not. */
 bool files_own_program(char out[PATH_MAX]);
 

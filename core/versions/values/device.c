@@ -152,8 +152,7 @@ static int device_write(void *context, int handle, uint64_t offset, const void *
         if (error != 0)
             return error;
         const bool due = (offset + done) % WRITE_BACK_BYTES + roundup(piece, VALUE_BLOCK_BYTES) >= WRITE_BACK_BYTES;
-        if (due && sync_file_range(handle, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) != 0 &&
-            errno != ENOSYS)
+        if (due && !files_write_behind(handle))
             return errno;
     }
     return 0;

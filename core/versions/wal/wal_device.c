@@ -17,6 +17,7 @@
 
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
+#include "core/base/system/files.h"
 #include "core/versions/memory.h"
 #include "core/versions/wal/wal_format.h"
 
@@ -173,7 +174,7 @@ static bool pace_fill(struct directory *self, struct fill_pace *pace, int fd, ui
     if (pace->pauses_left == 0 || (logged - pace->first) * FILL_LEAD > done)
         return true;
     pace->pauses_left--;
-    if (sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) != 0 && errno != ENOSYS)
+    if (!files_write_behind(fd))
         return false;
     nanosleep(&(struct timespec){.tv_nsec = FILL_PAUSE_NS}, NULL);
     return true;
