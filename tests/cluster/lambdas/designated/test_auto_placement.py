@@ -15,8 +15,10 @@ import sluice
 CAMERAS = 8
 
 TRACK = """
-import json, os, time
+import json, os, time, uuid
 from sluice_lambda import config, on_prefix
+
+PROCESS = uuid.uuid4().hex
 
 @on_prefix(config()["prefix"] + "/")
 def track(event, context):
@@ -25,7 +27,8 @@ def track(event, context):
         raise ValueError("once")
     count = int(context.state.get(event.key, 0)) + 1
     context.state.put(event.key, str(count))
-    context.put("seen/" + event.key, json.dumps({"node": int(os.environ["NODE"]), "version": event.version, "count": count, "arrived": event.arrived}))
+    context.put("seen/" + event.key, json.dumps({"node": int(os.environ["NODE"]), "process": PROCESS, "version": event.version, "count": count,
+                                                 "arrived": event.arrived}))
 """
 
 
@@ -90,7 +93,7 @@ def test_a_new_version_of_a_lambda_on_the_leader_stays_there(cluster):
 
 
 @pytest.mark.deep
-def test_a_key_arrives_exactly_when_it_changes_nodes_although_versions_are_skipped(cluster):
+def test_a_key_arrives_exactly_when_it_changes_processes_although_versions_are_skipped(cluster):
     deploy(cluster, "roams", order="latest", selector="site=barn", pool={"selector": "site=field"})
     film_until(cluster, "roams", {1, 2, 4})
     cluster.nodes[4].kill(signal.SIGSTOP)
@@ -100,7 +103,7 @@ def test_a_key_arrives_exactly_when_it_changes_nodes_although_versions_are_skipp
         cluster.nodes[4].kill(signal.SIGCONT)
     cluster.wait_for(lambda: any(runs[-1]["node"] == 4 for runs in film(cluster, "roams")), PATIENCE_S, "no key returns")
     for runs in film(cluster, "roams"):
-        assert [run["arrived"] for run in runs] == [True] + [one["node"] != other["node"] for one, other in itertools.pairwise(runs)], runs
+        assert [run["arrived"] for run in runs] == [True] + [one["process"] != other["process"] for one, other in itertools.pairwise(runs)], runs
 
 
 COPY = """
