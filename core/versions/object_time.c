@@ -377,6 +377,42 @@ static void note_progress(const struct walk *self, const struct hot_instant *at)
     memcpy(search->key, self->key.data, self->key.size);
 }
 
+/* The last version of an event time counts, unless it is a retraction. From one of those on, each is checked. `*out`
+ * is the walk's current version, and is released unless the result is OK. */
+static enum sluice_status pass_retracted(struct walk *self, bool with_value, struct version *out)
+{
+    if (self->corrections == NULL || (!version_is_retraction(out) && !resumes(self)))
+        return SLUICE_OK;
+    for (;;) {
+        bool hidden = false;
+        enum sluice_status status = corrections_hide(self->corrections, out, &hidden);
+        if (status == SLUICE_OK && !hidden)
+            return SLUICE_OK;
+        version_release(out);
+        if (status == SLUICE_OK)
+            status = walk_next(self, walk_current(self)->at);
+        if (status == SLUICE_OK)
+            status = plain_skip_withdrawn(self);
+        if (status != SLUICE_OK || nowait_missed())
+            return status != SLUICE_OK ? status : SLUICE_AGAIN;
+        const struct run *next = walk_current(self);
+        if (self->first > 1 && !self->reimported && (next == NULL || next->at.time < self->gone_until))
+            return SLUICE_GONE;
+        if (next == NULL)
+            return SLUICE_NOT_FOUND;
+        if (self->search != NULL && (self->search->steps == 0 || !is_there(self, &next->at))) {
+            note_progress(self, &next->at);
+            self->search->stopped = true;
+            return SLUICE_AGAIN;
+        }
+        if (self->search != NULL)
+            self->search->steps--;
+        status = walk_version(self, &next->at, with_value, out);
+        if (status != SLUICE_OK)
+            return status;
+    }
+}
+
 static enum sluice_status read_point(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                      bool with_value, struct version *out)
 {
@@ -403,6 +439,8 @@ static enum sluice_status read_point(struct versions *self, struct slice key, ui
         status = is_there(&walk, &current->at) ? walk_version(&walk, &current->at, with_value, &version) : SLUICE_AGAIN;
     if (status == SLUICE_AGAIN && current != NULL && walk.search != NULL)
         note_progress(&walk, &current->at);
+    if (status == SLUICE_OK)
+        status = pass_retracted(&walk, with_value, &version);
     bool found = status == SLUICE_OK;
     status = walk_close(&walk, status);
     if (status == SLUICE_OK)

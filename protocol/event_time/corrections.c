@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "protocol/event_time/backdated.h"
+#include "protocol/stored_type.h"
 
 #define RANGE_TEXT_BYTES 48U
 
@@ -48,4 +49,41 @@ bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *
         return false;
     out->to = strtoull(end + 1, &end, 10);
     return *end == '\0';
+}
+
+uint64_t labels_target(const char *labels, size_t size)
+{
+    struct sluice_label label;
+    char text[RANGE_TEXT_BYTES] = "";
+    if (!sluice_labels_find(labels, size, REPLACES_LABEL, &label) || label.value_size >= sizeof(text))
+        return 0;
+    memcpy(text, label.value, label.value_size);
+    return text[0] == '@' ? strtoull(text + 1, nullptr, 10) : 0;
+}
+
+bool labels_add_revision(struct stored_labels *self, uint64_t target, bool retracts)
+{
+    char text[RANGE_TEXT_BYTES];
+    const size_t size = (size_t)snprintf(text, sizeof(text), "@%" PRIu64, target);
+    return stored_labels_add(self, &(struct sluice_label){REPLACES_LABEL, strlen(REPLACES_LABEL), text, size}) ==
+               nullptr &&
+           (!retracts || labels_add_name(self, WITHDRAWS_LABEL));
+}
+
+bool labels_retract(const char *labels, size_t size)
+{
+    return labels_have(labels, size, WITHDRAWS_LABEL) && labels_target(labels, size) != 0;
+}
+
+bool type_retracts(const char *field, size_t size)
+{
+    if (!stored_type_may_have_labels(field, size))
+        return false;
+    const struct stored_type type = stored_type_read(field, size);
+    return labels_retract(type.labels, type.labels_size);
+}
+
+bool labels_are_of_target(const char *labels, size_t size, uint64_t time, uint64_t target)
+{
+    return time == target || sluice_labels_source_time(labels, size) == target;
 }

@@ -5,9 +5,13 @@
 #include "protocol/stored_labels.h"
 
 /* The version supersedes the key's earlier versions with the same event time. If the label has a number, the
- * version has taken over the fields of that one, and a bulk write stores it only if that is still the last of them. */
+ * version has taken over the fields of that one, and a bulk write stores it only if that is still the last of them.
+ *
+ * With the value @TIME it is a *revision*, and supersedes only its *target*: the version with that commit timestamp or
+ * source time. Version numbers would differ in a mirror. */
 #define REPLACES_LABEL "sluice/replaces"
-/* The version is no reading, and supersedes the earlier versions in a range of event times: FROM-TO in nanoseconds. */
+/* The version is no reading, and supersedes the earlier versions in a range of event times: FROM-TO in nanoseconds.
+ * Without a range it is a *retraction*: an empty revision, which takes back its target. */
 #define WITHDRAWS_LABEL "sluice/withdraws"
 /* The version makes an earlier reading current, because the current one was withdrawn. */
 #define REINSTATED_LABEL "sluice/reinstated"
@@ -35,5 +39,15 @@ bool labels_add_number(struct stored_labels *self, const char *name, uint64_t nu
 void labels_of_withdrawal(struct withdrawn_range range, struct stored_labels *out);
 /* False: they have no valid WITHDRAWS_LABEL. */
 bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *out);
+
+/* 0: they are not those of a revision. */
+uint64_t labels_target(const char *labels, size_t size);
+/* False: the marks do not fit. */
+[[nodiscard]] bool labels_add_revision(struct stored_labels *self, uint64_t target, bool retracts);
+bool labels_retract(const char *labels, size_t size);
+/* The same for a stored content type. */
+bool type_retracts(const char *field, size_t size);
+/* Is the version with these labels and this commit timestamp that target? */
+bool labels_are_of_target(const char *labels, size_t size, uint64_t time, uint64_t target);
 
 #endif

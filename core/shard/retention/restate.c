@@ -167,7 +167,8 @@ void restate__applied(struct restate *self, struct replica *replica, const struc
             note(self, name, entry->time, host__turn(replica->host), backfilled);
             const bool mirrored = (view.operation->flags & WIRE_MIRRORED) != 0;
             if (mirrored ? type_corrects(view.content_type, view.operation->content_type_size)
-                         : machine__withdraws(replica->machine, view.operation))
+                         : machine__withdraws(replica->machine, view.operation) ||
+                               type_retracts(view.content_type, view.operation->content_type_size))
                 note_corrected(self, name, host__turn(replica->host) + (mirrored ? MIRROR_NS : 0));
             continue;
         }

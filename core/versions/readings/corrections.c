@@ -26,8 +26,12 @@ struct withdrawal {
     uint64_t number;
 };
 
+/* Those of one event time. */
 struct replacement {
-    uint64_t time, number; /* the highest number at that time */
+    uint64_t time;
+    uint64_t number;           /* the highest that supersedes all earlier versions; 0: none does */
+    uint64_t revision, target; /* the highest number of a revision, or 0, and its target */
+    bool has_other_revisions;
 };
 
 struct window {
@@ -45,7 +49,7 @@ struct corrections {
     bool has_spans;
     struct replaced_spans spans;
     struct replaced_span gap;  /* around a recent lookup: it has no replacement and no withdrawal */
-    enum sluice_status status; /* of add_withdrawal */
+    enum sluice_status status; /* of a visitor */
     struct bytes withdrawals;
     struct window window;
     struct replacement *replacements; /* in the window's order */
@@ -70,6 +74,30 @@ static bool is_marked(const struct version *version, const char *name)
 bool version_is_replacement(const struct version *version)
 {
     return is_marked(version, REPLACES_LABEL);
+}
+
+static struct stored_type type_of(const struct version *version)
+{
+    return stored_type_read(version->content_type, version->content_type_size);
+}
+
+uint64_t version_target(const struct version *version)
+{
+    if (!version_is_replacement(version))
+        return 0;
+    const struct stored_type type = type_of(version);
+    return labels_target(type.labels, type.labels_size);
+}
+
+static bool is_target(const struct version *version, uint64_t target)
+{
+    const struct stored_type type = type_of(version);
+    return target != 0 && labels_are_of_target(type.labels, type.labels_size, version->time, target);
+}
+
+static bool is_copy(const struct version *version)
+{
+    return version_is_restated(version) || is_marked(version, REINSTATED_LABEL);
 }
 
 bool version_is_spare(const struct version *version)
@@ -153,7 +181,14 @@ static bool add_replacement(void *arg, const struct version *version)
         self->replacements[window->count++] = (struct replacement){.time = time};
     AUDIT(window->count <= window->width && window->width <= WINDOW_TIMES_MAX);
     struct replacement *last = &self->replacements[window->count - 1];
-    last->number = MAX(last->number, version->version);
+    const uint64_t target = version_target(version);
+    last->has_other_revisions |= target != 0 && last->revision != 0;
+    if (target == 0) {
+        last->number = MAX(last->number, version->version);
+    } else if (version->version > last->revision) {
+        last->revision = version->version;
+        last->target = target;
+    }
     return true;
 }
 
@@ -175,19 +210,19 @@ static enum sluice_status move_window(struct corrections *self, uint64_t time)
     return status;
 }
 
-/* 0: the time has no replacement. */
-static uint64_t replacement_at(const struct corrections *self, uint64_t time)
+/* NULL: the time has no replacement. */
+static const struct replacement *replacement_at(const struct corrections *self, uint64_t time)
 {
     for (uint32_t low = 0, high = self->window.count; low < high;) {
         const uint32_t middle = (low + high) / 2;
         if (self->replacements[middle].time == time)
-            return self->replacements[middle].number;
+            return &self->replacements[middle];
         if ((self->replacements[middle].time < time) != self->window.descending)
             low = middle + 1;
         else
             high = middle;
     }
-    return 0;
+    return NULL;
 }
 
 static void remember_gap(struct corrections *self, struct replaced_span gap, uint64_t time)
@@ -218,6 +253,34 @@ static bool is_in_gap(struct corrections *self, uint64_t time)
     return true;
 }
 
+struct revision_search {
+    const struct version *earlier;
+    uint64_t known;
+    bool found;
+};
+
+static bool find_revision(void *arg, const struct version *version)
+{
+    struct revision_search *self = arg;
+    self->found = version->time <= self->known && version->version > self->earlier->version &&
+                  is_target(self->earlier, version_target(version));
+    return !self->found && version->version > self->earlier->version;
+}
+
+/* A copy does not say which version it repeats, so any later revision of its time supersedes it. */
+static enum sluice_status is_revised(const struct corrections *self, const struct replacement *last,
+                                     const struct version *version, bool *out)
+{
+    struct revision_search search = {.earlier = version, .known = self->known};
+    const struct versions_timeline span = {.from = last->time, .to = last->time, .descending = true, .retained = true};
+    *out = is_target(version, last->target) || is_copy(version);
+    if (*out || !last->has_other_revisions)
+        return SLUICE_OK;
+    const enum sluice_status status = versions_object_history(self->versions, self->key, &span, find_revision, &search);
+    *out = search.found;
+    return status;
+}
+
 static enum sluice_status is_replaced(struct corrections *self, const struct version *version, bool *out)
 {
     const uint64_t time = version->object_time;
@@ -231,17 +294,42 @@ static enum sluice_status is_replaced(struct corrections *self, const struct ver
     }
     AUDIT(self->window.low <= time && time <= self->window.high);
     self->window.uses++;
-    *out = version->version < replacement_at(self, time);
-    return SLUICE_OK;
+    const struct replacement *last = replacement_at(self, time);
+    *out = last != NULL && version->version < last->number;
+    return *out || last == NULL || version->version >= last->revision ? SLUICE_OK
+                                                                      : is_revised(self, last, version, out);
 }
 
-static bool note_found(void *arg, const struct version *version)
+/* For a search from the newest reading down. The first error stays in `status`. */
+static bool is_retracted(struct corrections *self, const struct version *version)
 {
-    *(uint64_t *)arg = version->version;
-    return version_is_spare(version);
+    bool hidden = version_is_retraction(version);
+    if (!hidden && self->status == SLUICE_OK)
+        self->status = is_replaced(self, version, &hidden);
+    return hidden;
 }
 
-/* A reinstated version copies the last one with its event time, which retention removes after the others.
+struct original_search {
+    uint64_t number;
+    struct bytes retracted; /* the targets of the retractions so far, and of the revisions that those took back */
+    enum sluice_status status;
+};
+
+static bool note_original(void *arg, const struct version *version)
+{
+    struct original_search *self = arg;
+    const uint64_t *retracted = (const void *)self->retracted.data, target = version_target(version);
+    bool passes = version_is_retraction(version) || (retracted != NULL && is_copy(version));
+    for (size_t i = 0; retracted != NULL && i < self->retracted.size / sizeof(*retracted); i++)
+        passes |= is_target(version, retracted[i]);
+    if (!passes)
+        self->number = version->version;
+    else if (target != 0)
+        self->status = bytes_append(&self->retracted, &target, sizeof(target));
+    return self->status == SLUICE_OK && (passes || version_is_spare(version));
+}
+
+/* A reinstated version copies the last reading with its event time, which retention removes after the others.
  * `*out` is unchanged if that is gone. */
 static enum sluice_status find_original(const struct corrections *self, const struct version *reinstated, uint64_t *out)
 {
@@ -250,21 +338,25 @@ static enum sluice_status find_original(const struct corrections *self, const st
                                            .behind = reinstated->version,
                                            .descending = true,
                                            .retained = true};
-    return versions_object_history(self->versions, self->key, &span, note_found, out);
+    struct original_search search = {.number = *out};
+    const enum sluice_status status = versions_object_history(self->versions, self->key, &span, note_original, &search);
+    bytes_free(&search.retracted);
+    *out = search.number;
+    return status != SLUICE_OK ? status : search.status;
 }
 
-enum sluice_status versions_copied(struct versions *self, const struct version *version, bool *is_copy,
+enum sluice_status versions_copied(struct versions *self, const struct version *version, bool *copies,
                                    uint64_t *original)
 {
     const struct slice key = {version->key, version->key_size};
     const bool is_reinstated = is_marked(version, REINSTATED_LABEL);
     struct version current;
     enum sluice_status status = SLUICE_OK;
-    *is_copy = is_reinstated || version_is_restated(version);
+    *copies = is_copy(version);
     *original = 0;
     if (is_reinstated) {
         status = find_original(&(struct corrections){.versions = self, .key = key}, version, original);
-    } else if (*is_copy && version->version > 1 &&
+    } else if (*copies && version->version > 1 &&
                (status = versions_current(self, key, version->version - 1, false, &current)) == SLUICE_OK) {
         if (!version_is_backdated(&current) && current.object_time == version->object_time)
             *original = current.version;
@@ -316,7 +408,8 @@ enum sluice_status corrections_hide(struct corrections *self, const struct versi
     if (self == NULL)
         return SLUICE_OK;
     if (time < self->gap.from || time > self->gap.to || (version->flags & VERSION_LATE) != 0) {
-        *out = corrections__withdrawal(self, time, version->version) != NULL || version_is_withdrawal(version);
+        *out = corrections__withdrawal(self, time, version->version) != NULL || version_is_withdrawal(version) ||
+               version_is_retraction(version);
         status = *out ? SLUICE_OK : is_replaced(self, version, out);
     }
     uint64_t original = 0;
@@ -353,11 +446,11 @@ struct remaining {
     uint32_t steps;
 };
 
-/* Walking backward, a replacement comes before the versions that it supersedes. */
 static bool pass_withdrawn(void *arg, const struct version *version)
 {
     struct remaining *self = arg;
-    if (corrections__withdrawal(self->corrections, version->object_time, version->version) == NULL) {
+    if (corrections__withdrawal(self->corrections, version->object_time, version->version) == NULL &&
+        !is_retracted(self->corrections, version)) {
         self->found = (version->flags & VERSION_TOMBSTONE) == 0 ? version->version : 0;
         return false;
     }
@@ -378,6 +471,7 @@ enum sluice_status versions_remaining(struct versions *self, struct slice key, s
     const struct versions_timeline span = {
         .to = walk.at.time, .behind = walk.at.behind, .descending = true, .retained = true};
     status = versions_object_history(self, key, &span, pass_withdrawn, &walk);
+    status = status != SLUICE_OK ? status : walk.corrections->status;
     corrections_destroy(walk.corrections);
     if (status != SLUICE_OK || versions_deferred(self))
         return status != SLUICE_OK ? status : SLUICE_AGAIN;
@@ -390,7 +484,7 @@ enum sluice_status versions_remaining(struct versions *self, struct slice key, s
 
 /* The versions from `recent` on are read by number, so the walk by event time can jump over their withdrawals. */
 struct newest {
-    const struct corrections *corrections;
+    struct corrections *corrections;
     uint64_t recent;
     uint64_t time, number; /* the best so far */
     bool deleted, spare;
@@ -401,7 +495,8 @@ static bool consider(void *arg, const struct version *version)
 {
     struct newest *self = arg;
     if ((version->flags & VERSION_LATE) == 0 && version->object_time > self->time &&
-        corrections__withdrawal(self->corrections, version->object_time, version->version) == NULL) {
+        corrections__withdrawal(self->corrections, version->object_time, version->version) == NULL &&
+        !is_retracted(self->corrections, version)) {
         self->time = version->object_time;
         self->number = version->version;
         self->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
@@ -425,7 +520,7 @@ static bool consider_older(void *arg, const struct version *version)
 }
 
 /* Among the versions up to number `latest`. */
-static enum sluice_status find_newest(const struct corrections *self, uint64_t latest, uint64_t *out)
+static enum sluice_status find_newest(struct corrections *self, uint64_t latest, uint64_t *out)
 {
     struct newest walk = {
         .corrections = self, .recent = latest - MIN(latest, RECENT_VERSIONS) + 1, .below = UINT64_MAX};
@@ -436,6 +531,7 @@ static enum sluice_status find_newest(const struct corrections *self, uint64_t l
         walk.below = 0;
         status = versions_object_history(self->versions, self->key, &span, consider_older, &walk);
     }
+    status = status != SLUICE_OK ? status : self->status;
     *out = walk.deleted ? 0 : walk.number;
     if (status == SLUICE_OK && walk.spare)
         status = find_original(self, &(struct version){.version = walk.number, .object_time = walk.time}, out);
@@ -461,8 +557,8 @@ static enum sluice_status find_reinstated(const struct corrections *self, uint64
 
 /* For a version that may be outside the history, where a hold keeps it with its spare. GONE: it has none. A spare
  * within `withdrawn` is left over from a refused withdrawal. */
-static enum sluice_status find_remaining(const struct corrections *self, uint64_t latest,
-                                         struct withdrawn_range withdrawn, uint64_t *out)
+static enum sluice_status find_remaining(struct corrections *self, uint64_t latest, struct withdrawn_range withdrawn,
+                                         uint64_t *out)
 {
     struct version before;
     uint64_t first = 0, gone_until = 0;

@@ -35,7 +35,7 @@ enum sluice_status corrections__current(struct versions *self, struct slice key,
                                         const struct version *current, bool prefers_copy, uint64_t *out);
 /* Is the version a restatement, a reinstatement or a spare? `*original` is the number of the version that it copies,
  * which may be a copy too; 0: retention has removed that. */
-enum sluice_status versions_copied(struct versions *self, const struct version *version, bool *is_copy,
+enum sluice_status versions_copied(struct versions *self, const struct version *version, bool *copies,
                                    uint64_t *original) SLUICE_MUST_CHECK;
 /* The range that hides the version with this event time and number, or NULL. */
 const struct withdrawn_range *corrections__withdrawal(const struct corrections *self, uint64_t time, uint64_t number);
@@ -45,6 +45,15 @@ bool type_corrects(const char *field, size_t size);
 bool type_withdraws(const char *field, size_t size, struct withdrawn_range *out);
 
 bool version_is_replacement(const struct version *version);
+/* The target of a revision; 0: it is none. */
+uint64_t version_target(const struct version *version);
+
+static inline bool version_is_retraction(const struct version *version)
+{
+    return version->value_size == 0 && (version->flags & VERSION_CORRECTED) != 0 &&
+           type_retracts(version->content_type, version->content_type_size);
+}
+
 /* Is it the copy of the remaining reading that precedes a withdrawal? A spare is both backdated and reinstated. */
 bool version_is_spare(const struct version *version);
 /* Is it a reinstatement, or the tombstone of a key without remaining readings? */

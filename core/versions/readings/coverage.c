@@ -172,5 +172,10 @@ enum sluice_status coverage__read(struct versions *self, struct slice key, uint6
         status = coverage__nearest(self, key, time, known, &number, &found);
     if (status == SLUICE_OK && found < time)
         status = coverage__check(self, key, found + 1, time, known);
-    return status == SLUICE_OK ? versions_by_version(self, key, number, with_value, out) : status;
+    if (status == SLUICE_OK)
+        status = versions_by_version(self, key, number, with_value, out);
+    if (status != SLUICE_OK || !version_is_retraction(out))
+        return status;
+    version_release(out);
+    return SLUICE_GONE;
 }

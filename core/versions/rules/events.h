@@ -26,7 +26,7 @@ static inline bool version_is_event(const struct version *version, struct event_
     if ((version_may_be_marked(version) && (version_is_restated(version) || version_is_spare(version))) ||
         version_is_withdrawal(version) || (event_rule_skips(rule, version->time) && version_is_backdated(version)))
         return false;
-    if (rule.options->label[0] == '\0')
+    if (rule.options->label[0] == '\0' || version_is_retraction(version))
         return true;
     struct labeled_version scratch;
     const struct version *shown = version_labeled(version, &scratch);
