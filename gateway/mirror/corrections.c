@@ -1,6 +1,6 @@
 /* Decides how corrections pass a mirror's filters, so that the target keeps no superseded reading.
  *
- * - A withdrawal has no value, and passes all filters but the glob.
+ * - A withdrawal or a retraction has no value, and passes all filters but the glob.
  * - A replacement of a reading that may have been sent is not sampled out, nor is a spare or a reinstatement.
  * - If the filters reject such a replacement, a withdrawal takes its place. One stands for a whole run if it can. */
 #include <sys/param.h>
@@ -12,6 +12,11 @@
 static bool has(const struct sluice_object *object, const char *label)
 {
     return labels_have(object->labels, object->labels_size, label);
+}
+
+static bool accepts(const struct settings *settings, const struct sluice_object *object)
+{
+    return labels_retract(object->labels, object->labels_size) || settings__accept(settings, object);
 }
 
 /* Replacements of one key, without other versions of it in between. The filters accept all of them or none. */
@@ -26,11 +31,11 @@ static void find_run(const struct settings *settings, const struct sluice_object
 {
     out->members[0] = first;
     out->count = 1;
-    out->accepted = settings__accept(settings, first);
+    out->accepted = accepts(settings, first);
     for (const struct sluice_object *each = first + 1; each < end; each++) {
         if (strcmp(each->key, first->key) != 0)
             continue;
-        if (!has(each, REPLACES_LABEL) || settings__accept(settings, each) != out->accepted)
+        if (!has(each, REPLACES_LABEL) || accepts(settings, each) != out->accepted)
             return;
         out->members[out->count++] = each;
     }
@@ -113,6 +118,35 @@ bool corrections__choose(struct local_store *store, const struct settings *setti
         }
     }
     return true;
+}
+
+bool corrections__retarget(struct local_store *store, struct sluice_object *object, struct stored_labels *labels)
+{
+    const uint64_t target = labels_target(object->labels, object->labels_size);
+    if (target == 0 || !has(object, SLUICE_SOURCE_TIME_LABEL))
+        return true;
+    const struct sluice_history history = {.call = local__call(store),
+                                           .key = object->key,
+                                           .key_size = object->key_size,
+                                           .time_from_ns = object->object_time_ns,
+                                           .time_to_ns = object->object_time_ns,
+                                           .by_object_time = true};
+    struct sluice_answer *answer = NULL;
+    struct sluice_label label;
+    sluice__history_known(store->client, &history, object->time_ns - 1, LOCAL_KEEP(answer));
+    const bool good = local__await(store, &answer) || answer->status == SLUICE_NOT_FOUND ||
+                      answer->status == SLUICE_GONE || answer->status == SLUICE_EPOCH_LOST;
+    uint64_t time = target;
+    for (const struct sluice_object *each = answer->objects; each < answer->objects + answer->object_count; each++)
+        time = labels_are_of_target(each->labels, each->labels_size, each->time_ns, target) ? each->time_ns : time;
+    sluice_answer_free(answer);
+    labels->size = 0;
+    (void)labels_add_revision(labels, time, false);
+    for (size_t offset = 0; sluice_labels_next(object->labels, object->labels_size, &offset, &label);)
+        (void)stored_labels_add(labels, &label); /* refuses only the old target */
+    object->labels = labels->text;
+    object->labels_size = labels->size;
+    return good;
 }
 
 void corrections__add_withdrawal(struct emit *records, const struct sluice_object *object, struct withdrawn_range range,

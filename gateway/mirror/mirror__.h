@@ -48,6 +48,9 @@ enum choice { SKIP, NAME_ONLY, SEND, WITHDRAW };
 bool corrections__choose(struct local_store *store, const struct settings *settings,
                          const struct sluice_object *objects, size_t count, enum choice *choices,
                          struct withdrawn_range *ranges);
+/* A revision that was itself mirrored names its target by a source time, which the next hop replaces. This names it by
+ * its commit timestamp here. The object then borrows `labels`. */
+bool corrections__retarget(struct local_store *store, struct sluice_object *object, struct stored_labels *labels);
 void corrections__add_withdrawal(struct emit *records, const struct sluice_object *object, struct withdrawn_range range,
                                  size_t prefix_size);
 
@@ -86,7 +89,7 @@ struct advice {
     const struct map_mirror *end;
     const json_t *state;
     uint64_t late;
-    struct outdated causes[OUTDATED_BY_CORRECTION + 1];
+    struct outdated causes[OUTDATED_BY_WITHDRAWAL + 1];
 };
 /* The version's key lacks the prefix. `is_new`: the shard has not skipped it. */
 bool advice__note(struct advice *self, struct local_store *store, const struct sluice_object *version, bool is_new);

@@ -368,6 +368,9 @@ static bool add_records(struct reader *self, const struct sluice_object *objects
             self->vanished = true;
         else if (i < *count && status != SLUICE_OK)
             good = local__await(self->store, &answers[i]);
+        struct stored_labels labels;
+        if (i < *count && choices[i] == SEND && status == SLUICE_OK)
+            good = corrections__retarget(self->store, &object, &labels) && good;
         if (i < *count && choices[i] == SEND && status == SLUICE_OK)
             add_value(self, &object, self->reinstated[i]);
         else if (i < *count && choices[i] == WITHDRAW)

@@ -85,8 +85,8 @@ static bool settle(struct local_store *store, const char *prefix, const struct s
             (version->deleted && (status == SLUICE_NOT_FOUND || status == SLUICE_DELETED)))
             return true;
         /* A withdrawal must be a delete if the key is deleted here. */
-        const bool other_kind =
-            status == BULK_NOT_CURRENT && labels_have(version->labels, version->labels_size, WITHDRAWS_LABEL);
+        const bool other_kind = status == BULK_NOT_CURRENT &&
+                                labels_withdrawal(version->labels, version->labels_size, &(struct withdrawn_range){0});
         attempt.deleted ^= other_kind;
         if ((!other_kind && status != SLUICE_UNPROCESSABLE && status != SLUICE_BUSY) || !local__has_time(store))
             return name_key(store, prefix, version);
