@@ -103,6 +103,15 @@ static void check_batches(struct findings *out, const json_t *lambda, const char
     findings_advise(out, "Make each write within `context.for_event(event)`, or give it a batch of 1.");
 }
 
+static void check_repeats(struct findings *out, const json_t *lambda, const char *name)
+{
+    if (json_integer_value(json_object_get(json_object_get(lambda, "counters"), "outdated_runs")) == 0)
+        return;
+    findings_add(out, FINDING_NOTE, "lambdas",
+                 "%s has results whose inputs have changed since, and cannot repeat their runs", name);
+    findings_advise(out, "A lateness and `--wait-for` make its first runs wait for delayed readings.");
+}
+
 static void show_load(struct findings *out, const json_t *lambda)
 {
     const struct cli_health health = cli_health_of(lambda);
@@ -121,6 +130,7 @@ void doctor_check_lambdas(struct findings *out, const json_t *response)
         check_parked(out, lambda, member_text(lambda, "name"));
         check_health(out, lambda, member_text(lambda, "name"));
         check_batches(out, lambda, member_text(lambda, "name"));
+        check_repeats(out, lambda, member_text(lambda, "name"));
     }
     check_outdated(out, lambdas);
     if (json_array_size(lambdas) == 0)

@@ -53,7 +53,6 @@ void doctor_check_late(struct findings *out, const json_t *status)
                      "last came %lld s ago to %s, %.3f s after its event time",
                      member_text(pool, "pool"), count, plural(count), age_ms / 1000, member_text(pool, "key"),
                      (double)member_number(pool, "late_by_ms") / 1000);
-        findings_advise(out, "Check the sensor's clock. Otherwise " LATE_REMEDY
-                             ". To recompute their results, run `sluice lambda set NAME --from TIME --replace`.");
+        findings_advise(out, "Check the sensor's clock. Otherwise " LATE_REMEDY ".");
     }
 }

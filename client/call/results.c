@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "client/call/call__.h"
+#include "client/watch/flagged.h"
 #include "client/watch/watch__.h"
 
 #define IDLE_NS          (60 * NS_PER_S)
@@ -210,12 +211,11 @@ static struct call_watch *create(const struct call *call)
                                                  .filter.no_deletes = true};
     char error[256];
     struct call_watch *self = calloc(1, sizeof(*self));
-    if (self == NULL ||
-        sluice_watch_start(call->calls->client, &options, event_came, self, &self->watch, error) != SLUICE_OK) {
+    if (self == NULL || sluice__watch_with(call->calls->client, &options, WIRE_FLAG_CALL_RESULTS, event_came, self,
+                                           &self->watch, error) != SLUICE_OK) {
         free(self);
         return NULL;
     }
-    self->watch->flags = WIRE_FLAG_CALL_RESULTS; /* it subscribes only once it has learned the time */
     self->calls = call->calls;
     list__init(&self->early);
     list__append(&call->calls->watches, &self->link);

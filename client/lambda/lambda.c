@@ -70,6 +70,8 @@ struct lambda_job *lambda_job__create(struct sluice_client *client, const struct
                                       sluice_done done, void *arg)
 {
     struct lambda_job *self = job__create_named(client, sizeof(*self), call, name, done, arg, lambda_deinit);
+    if (self != NULL)
+        self->asked_ns = clock_realtime_ns();
     if (self == NULL || name == NULL || map_lambda_name_error(name) == NULL)
         return self;
     job__refuse(&self->job, SLUICE_INVALID, "%s", map_lambda_name_error(name));
@@ -477,7 +479,7 @@ static bool repeats_results(const struct lambda_job *self)
 {
     const struct map_lambda *former = lambda_job__replaced(self);
     return self->from_ns != 0 && !self->replaces && !self->unnamed && former != NULL && former->outputs != NULL &&
-           self->from_ns + RECENT_NS < clock_realtime_ns() && replace_obstacle(self->job.client->map, former) == NULL &&
+           self->from_ns + RECENT_NS < self->asked_ns && replace_obstacle(self->job.client->map, former) == NULL &&
            (self->to_ns == 0 || self->to_ns > map_lambda_after(former));
 }
 
@@ -501,8 +503,8 @@ static void validated(struct lambda_job *self)
 {
     tell_mark(self);
     if (!self->dry_run && repeats_results(self))
-        add_warning(self, "events that have run before will have two results in histories, aggregates and windows; "
-                          "--replace (\"replace\": true) supersedes the earlier ones");
+        add_warning(self, "an earlier result stays unless the new run writes its key at the same event time; "
+                          "--replace (\"replace\": true) withdraws those too");
     if (self->dry_run)
         lambda_settings__respond(self);
     else

@@ -33,6 +33,7 @@ struct lambda_job {
     char *manifest_json; /* of an upload, until the newest map is known */
     struct lambda_options options;
     struct pinning pinning;
+    uint64_t asked_ns;                                /* when the call began */
     uint64_t from_ns;                                 /* 0: no backfill */
     uint64_t to_ns;                                   /* 0: it does not run in the background */
     char identity[24];                                /* in decimal, from a backup; "": the map chooses it */

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "client/admin/retained.h"
+#include "client/watch/flagged.h"
 #include "client/watch/watch__.h"
 #include "core/base/panic.h"
 #include "core/base/timestamp.h"
@@ -499,8 +500,9 @@ static bool read_from(const struct sluice_client *client, const char *text, stru
     return false;
 }
 
-enum sluice_status sluice_watch_start(struct sluice_client *client, const struct sluice_watch_options *options,
-                                      sluice_watch_handler handler, void *arg, struct sluice_watch **out, char *error)
+enum sluice_status sluice__watch_with(struct sluice_client *client, const struct sluice_watch_options *options,
+                                      uint32_t flags, sluice_watch_handler handler, void *arg,
+                                      struct sluice_watch **out, char *error)
 {
     struct watch_cursor from = {0};
     bool is_cursor = false;
@@ -534,6 +536,7 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
     self->values = options->values;
     self->admin = options->admin;
     self->gaps = options->gaps;
+    self->flags = flags;
     self->from = from;
     self->history = from.history;
     self->in_history = is_cursor;
@@ -554,6 +557,12 @@ enum sluice_status sluice_watch_start(struct sluice_client *client, const struct
     *out = self;
     begin(self);
     return SLUICE_OK;
+}
+
+enum sluice_status sluice_watch_start(struct sluice_client *client, const struct sluice_watch_options *options,
+                                      sluice_watch_handler handler, void *arg, struct sluice_watch **out, char *error)
+{
+    return sluice__watch_with(client, options, 0, handler, arg, out, error);
 }
 
 enum sluice_status sluice_lambda_log(struct sluice_client *client, const char *name, sluice_watch_handler handler,

@@ -2,6 +2,8 @@
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/intake/intake__.h"
 #include "core/lambda/timers/timed__.h"
+#include "core/versions/readings/corrections.h"
+#include "protocol/event_time/backdated.h"
 
 enum sluice_status lambda_feed_start(struct lambda_host *self, struct lambda *lambda, uint32_t shard, uint64_t epoch,
                                      uint64_t from_revision, uint64_t tag, struct lambda_feed **out)
@@ -78,10 +80,22 @@ static bool offer_timer(struct lambda_feed *feed, const struct version *version,
     return fired.lambda == NULL || lambda__feed_offer(feed, &offer) != LAMBDA__NO_ROOM;
 }
 
-/* A recomputed result must not repeat the calls to the outside that the first one has caused. */
-__attribute__((noinline)) static bool withholds_revision(const struct lambda_feed *feed, const struct version *version)
+/* A repeat can also write a first result, which is news only for a moment. */
+static bool is_stale_result(const struct version *version, const struct run_origin *origin)
 {
-    const struct lambda *lambda = feed->replaces || wire_key_internal(version->key, version->key_size)
+    const uint64_t happened = origin->object_time >= BACKDATED_ABSOLUTE_NS ? origin->object_time : origin->time;
+    return origin->hops > 0 && happened + BACKDATED_SKEW_NS < version->time;
+}
+
+/* A revised result must not repeat the calls to the outside that the first one has caused. */
+__attribute__((noinline)) static bool withholds_revision(const struct lambda_feed *feed, const struct version *version,
+                                                         const struct run_origin *origin)
+{
+    const bool is_revised =
+        (run_origin_marks(origin) & RUN_ORIGIN_RECOMPUTES) != 0 ||
+        (!version_is_retraction(version) && (version_target(version) != 0 || is_stale_result(version, origin))) ||
+        (version_ends_withdrawal(version) && (version->flags & VERSION_TOMBSTONE) == 0);
+    const struct lambda *lambda = !is_revised || feed->replaces || wire_key_internal(version->key, version->key_size)
                                       ? NULL
                                       : lambda__feed_receiver(feed, version);
     if (lambda == NULL || lambda->options.limits.network == 0)
@@ -95,7 +109,7 @@ static inline bool offer(struct lambda_feed *feed, const struct version *version
 {
     if (wire_key_internal(version->key, version->key_size) && lambda__schedule_watches(feed, version))
         return offer_timer(feed, version, origin);
-    if ((run_origin_marks(origin) & RUN_ORIGIN_RECOMPUTES) != 0 && withholds_revision(feed, version))
+    if ((run_origin_marks(origin) & RUN_ORIGIN_REPLACES) != 0 && withholds_revision(feed, version, origin))
         return true;
     const struct lambda__offer offered = {.version = version, .origin = origin, .superseded = superseded};
     return lambda__feed_offer(feed, &offered) != LAMBDA__NO_ROOM;

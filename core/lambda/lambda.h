@@ -209,6 +209,9 @@ struct lambda_env {
                                      bool values, lambda_visit visit, void *visit_arg);
     /* Sends them concurrently, and sets the status of each. */
     void (*state_write)(void *arg, const struct lambda_call *call, struct lambda_state_write *writes, size_t count);
+    /* As sluice__authors in client/lambda/runs/pipeline.h. NULL: no run revises results. */
+    enum sluice_status (*authors)(void *arg, const struct lambda_call *call, const char *key, uint64_t from,
+                                  uint64_t to, struct bytes *out);
     /* Both NULL: windows do not wait for the lambdas that feed them. */
     enum sluice_status (*writer)(void *arg, const struct lambda_call *call, const char *key, uint64_t version,
                                  struct lambda_writer *out);

@@ -21,6 +21,9 @@ void lambda__slot_clear(struct lambda__slot *slot)
     struct lambda__outputs *outputs = &slot->outputs;
     json_decref(outputs->written);
     json_decref(outputs->listed);
+    json_decref(outputs->listed_joins);
+    json_decref(outputs->unlisted_joins);
+    json_decref(outputs->followed);
     /* Results of the former lambda may still wait for a round. */
     *outputs = (struct lambda__outputs){
         .is_awaited = outputs->is_awaited, .rounds = outputs->rounds, .recorded = outputs->recorded};

@@ -24,8 +24,9 @@ bool advice__note(struct advice *self, struct local_store *store, const struct s
     const struct arrival arrival = watermark__arrival(store, self->end, self->state, version);
     struct withdrawn_range range = {version->object_time_ns, version->object_time_ns};
     enum outdated_cause cause = arrival.is_final ? OUTDATED_BY_LATE_IMPORT : OUTDATED_BY_IMPORT;
-    if (labels_withdrawal(version->labels, version->labels_size, &range) ||
-        labels_have(version->labels, version->labels_size, REPLACES_LABEL)) {
+    if (labels_withdrawal(version->labels, version->labels_size, &range)) {
+        cause = OUTDATED_BY_WITHDRAWAL;
+    } else if (labels_have(version->labels, version->labels_size, REPLACES_LABEL)) {
         cause = OUTDATED_BY_CORRECTION;
     } else if (labels_have(version->labels, version->labels_size, RESTATED_LABEL) ||
                labels_have(version->labels, version->labels_size, REINSTATED_LABEL)) {

@@ -211,6 +211,7 @@ struct node__lambdas {
     struct resource_watch *resource_watches; /* the inner client's, as is the next */
     bool resource_watches_closed;
     struct replacers *replacers;
+    struct followers *followers;
     struct parked_sweep *sweeps;  /* parked_retries.c */
     struct node__next_backfills { /* next_backfills.c */
         bool leads_map, queued;

@@ -13,6 +13,7 @@ struct request {
     struct sluice_call options;
     const char *name; /* of a key or a lambda */
     uint64_t number;  /* a version, an event time or an identity */
+    uint64_t until;   /* the end of the event times that begin at `number` */
     const json_t *facts;
     void *out;
     uint64_t map_epoch; /* of the client, when the request began */
@@ -135,6 +136,18 @@ static enum sluice_status run(struct node__lambdas *lambdas, const struct lambda
     return inner_run(lambdas->inner, start, self) ? self->status : SLUICE_CLOSED;
 }
 
+static void read_authors(struct sluice_client *client, struct inner_call *call)
+{
+    struct request *self = begin(client, call);
+    sluice__authors(client, &self->options, self->name, self->number, self->until, self->out, answered, self);
+}
+
+static enum sluice_status authors(void *arg, const struct lambda_call *call, const char *key, uint64_t from,
+                                  uint64_t to, struct bytes *out)
+{
+    return run(arg, call, &(struct request){.name = key, .number = from, .until = to, .out = out}, read_authors);
+}
+
 static void read_timing(struct sluice_client *client, struct inner_call *call)
 {
     struct request *self = begin(client, call);
@@ -201,6 +214,7 @@ static enum sluice_status note_stage(void *arg, const struct lambda_call *call, 
 
 void lambda_pipeline__offer(struct lambda_env *env)
 {
+    env->authors = authors;
     env->writer = writer;
     env->progress = progress;
     env->timing = timing;

@@ -87,7 +87,7 @@ static enum sluice_status take(struct fetching *self, const struct sluice_answer
         page->capacity = needed;
     }
     for (size_t i = 0; i < answer->object_count; i++) {
-        if (answer->objects[i].object_time_ns == WITHDRAWAL_TIME &&
+        if (answer->objects[i].size == 0 && self->read->version == 0 &&
             labels_have(answer->objects[i].labels, answer->objects[i].labels_size, WITHDRAWS_LABEL))
             continue;
         if (self->read->on_time && answer->objects[i].late)

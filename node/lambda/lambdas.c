@@ -10,6 +10,7 @@
 #include "core/lambda/patience.h"
 #include "core/shard/sync_times.h"
 #include "node/lambda/backfill/replacers.h"
+#include "node/lambda/joins/followers.h"
 #include "node/lambda/lambda_env.h"
 #include "node/lambda/parked_retries.h"
 
@@ -67,6 +68,8 @@ enum sluice_status lambdas__start(struct node *self)
         status = lambda_large__collect(lambdas);
     if (status == SLUICE_OK)
         status = replacers_create(lambdas->inner, &lambdas->replacers);
+    if (status == SLUICE_OK)
+        status = followers_create(lambdas->inner, &lambdas->followers);
     if (status != SLUICE_OK)
         return status;
     char *directory = data__path(self, "lambdas"), *downtime_path = data__path(self, "downtime");
@@ -142,6 +145,7 @@ void lambdas__round(struct node *node)
     spread__round(self);
     next_backfills__round(&self->next_backfills, self->inner);
     replacers_round(self->replacers, self->next_backfills.leads_map ? node__map(node) : NULL);
+    followers_round(self->followers, self->next_backfills.leads_map ? node__map(node) : NULL);
     codecs__round(self->codecs);
     if (self->sweeps != NULL)
         parked_retries_round(self);
@@ -220,6 +224,8 @@ void lambdas__stop(struct node *node)
     pthread_mutex_unlock(&self->host_lock);
     replacers_destroy(self->replacers);
     self->replacers = NULL;
+    followers_destroy(self->followers);
+    self->followers = NULL;
     codecs__stop(self->codecs);
     resource_watches__stop(self);
     if (self->host != NULL)

@@ -27,15 +27,27 @@ const uint8_t *author_evidence(const void *data)
     return (author->flags & WIRE_AUTHOR_EVIDENCE) != 0 ? (const uint8_t *)(author + 1) : NULL;
 }
 
+int authors_next(const void *data, size_t size, size_t *offset, struct authored *out)
+{
+    if (size - *offset <= sizeof(*out->author))
+        return *offset == size ? 0 : -1;
+    out->author = (const void *)((const uint8_t *)data + *offset);
+    out->evidence = author_evidence(out->author);
+    *offset += sizeof(*out->author);
+    if (out->evidence != NULL && !evidence_fits(out->evidence, size - *offset))
+        return -1;
+    *offset += evidence_size(out->evidence);
+    return wire_record_next(data, size, offset, &out->view) == 1 ? 1 : -1;
+}
+
 bool author_read(const void *data, size_t size, struct wire_author *author, struct wire_record_view *record)
 {
-    size_t offset = sizeof(*author);
-    if (size <= offset || (author_evidence(data) != NULL && !evidence_fits(author_evidence(data), size - offset)))
+    struct authored only;
+    size_t offset = 0;
+    if (authors_next(data, size, &offset, &only) != 1 || offset != size)
         return false;
-    offset += evidence_size(author_evidence(data));
-    if (wire_record_next(data, size, &offset, record) != 1 || offset != size)
-        return false;
-    memcpy(author, data, sizeof(*author));
+    *author = *only.author;
+    *record = only.view;
     return true;
 }
 

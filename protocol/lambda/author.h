@@ -5,7 +5,11 @@
 #include "protocol/lambda/run.h"
 
 /* The reply to a query_author is a wire_author and a wire_record without a value, also for a tombstone. It is GONE if
- * the shard does not have that revision. */
+ * the shard does not have that revision.
+ *
+ * The reply to a query_authors has up to AUTHORS_PAGE of those, in the order of event time and then of number. */
+
+#define AUTHORS_PAGE 256U
 
 #define WIRE_AUTHOR_RUN        1U  /* an effect of a lambda */
 #define WIRE_AUTHOR_EARLY_RUN  2U  /* an effect from below RUN_LEVEL, which knows only its origin's time */
@@ -16,6 +20,9 @@
 #define WIRE_AUTHOR_PATCH      64U
 #define WIRE_AUTHOR_COPY       128U /* a restatement or reinstatement; `sequence` is its original's number, or 0 if gone */
 #define WIRE_AUTHOR_WITHDRAWAL 256U /* or the tombstone that ends one */
+/* Only for a query_authors. */
+#define WIRE_AUTHOR_HIDDEN 512U  /* a correction has superseded it, or it is no reading */
+#define WIRE_AUTHOR_SOLE   1024U /* its run has written nothing else */
 
 struct wire_author {
     uint64_t client, sequence; /* as in wire_command */
@@ -31,6 +38,14 @@ struct wire_author author_of(const struct wire_command *command, const struct wi
 /* Takes a reply apart; `record` borrows from `data`, which is 8-byte aligned. False: it is malformed. */
 bool author_read(const void *data, size_t size, struct wire_author *author,
                  struct wire_record_view *record) SLUICE_MUST_CHECK;
+/* One version in the reply to a query_authors, from which it borrows. */
+struct authored {
+    const struct wire_author *author;
+    const uint8_t *evidence; /* NULL: it has none */
+    struct wire_record_view view;
+};
+/* Returns 1, 0 at the end, or -1 if the reply is malformed. */
+int authors_next(const void *data, size_t size, size_t *offset, struct authored *out);
 /* Of a reply that author_read has accepted; NULL: it has none. */
 const uint8_t *author_evidence(const void *data);
 

@@ -24,7 +24,7 @@
 #define EVIDENCE_JOIN       16U
 #define EVIDENCE_BATCH      32U
 #define EVIDENCE_REPLAY     64U
-#define EVIDENCE_MEMBER     128U /* of one event of a batch that has one commit; excludes BATCH and TIMER */
+#define EVIDENCE_MEMBER     128U /* it names its event: one of a batch with one commit, or a replayed one */
 
 struct evidence_head {
     uint8_t flags;
@@ -41,7 +41,7 @@ struct evidence_head {
     uint64_t join_delay;   /* JOIN: from the run's cut to that of its joins, modulo 2^64 */
     uint64_t batch_size;   /* BATCH: its events ... */
     uint64_t batch_span;   /* ... and the time from the first to the last */
-    uint64_t event;        /* MEMBER: its number, because the write's identity names the batch's last event */
+    uint64_t event;        /* MEMBER: its number, because the write's identity names another */
 };
 
 enum evidence_kind {

@@ -82,7 +82,7 @@ _Static_assert(sizeof(struct run_origin) == 32, "frozen layout");
 /* The event may be older than that of a key's current result. At level 6, only a background backfill sets it. */
 #define RUN_ORIGIN_BACKGROUND 0x80000000u
 #define RUN_ORIGIN_AMENDS     0x40000000u /* it came after its event time was final */
-#define RUN_ORIGIN_REPLACES   0x20000000u /* they supersede the earlier result with their event time */
+#define RUN_ORIGIN_REPLACES   0x20000000u /* its results take the place of earlier ones */
 #define RUN_ORIGIN_RECOMPUTES 0x10000000u /* they come from a backfill that replaces; see replace.h */
 /* As RUN_ORIGIN_BACKGROUND, but only for results that do not build on earlier runs, and without a backfill's range. */
 #define RUN_ORIGIN_DATED 0x08000000u
@@ -257,6 +257,12 @@ struct run_place {
 };
 struct run_origin run_origin_of(const struct wire_command *command, const struct run_place *place);
 
+/* A put without a condition can have one of these in `if_version`. Only a node gives it one, once it has looked for the
+ * earlier results of the put's event. A commit timestamp makes it a revision (protocol/event_time/corrections.h). */
+#define RUN_REVISES_NOTHING UINT64_C(1)
+#define RUN_RETRACTS        (UINT64_C(1) << 63) /* beside the timestamp */
+#define RUN_REVISIONS_LEVEL 8U
+
 /* One effect. */
 struct lambda_write {
     uint64_t client;     /* wire_command.client: the same on every node that handles this lambda, shard and epoch */
@@ -294,6 +300,12 @@ struct lambda_write {
     struct wire_reference reference; /* to an equal value in a log; all zero: none is known */
     uint64_t *made; /* if not NULL, receives the number of the version that has replaced a live one, where known */
 };
+
+/* 0: the write is not such a put. */
+static inline uint64_t run_write_revises(const struct lambda_write *write)
+{
+    return (write->flags & WIRE_IF_VERSION) == 0 ? write->if_version : 0;
+}
 
 /* A feed, as one process runs it. */
 struct run_feed {

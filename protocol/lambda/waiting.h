@@ -51,9 +51,10 @@ static inline bool resume_is_key(const char *key, size_t size)
 static inline bool resume_is_obsolete(const char *key, size_t size, uint64_t restored_until_ns)
 {
     uint64_t time = 0;
-    for (const char *at = (const char *)memrchr(key, '/', size) + 1; at < key + size && *at != '.'; at++)
+    const char *at = (const char *)memrchr(key, '/', size) + 1;
+    for (; at < key + size && *at >= '0' && *at <= '9'; at++)
         time = time * 10 + (uint64_t)(*at - '0');
-    return time < restored_until_ns;
+    return at < key + size && *at == '.' && time < restored_until_ns;
 }
 
 #endif

@@ -31,6 +31,7 @@ void map_lambda_clear(struct map_lambda *self)
     json_decref(self->incomplete);
     json_decref(self->outputs);
     json_decref(self->output_times);
+    json_decref(self->joins);
     if (self->canary != NULL)
         map_lambda_clear(self->canary);
     free(self->canary);

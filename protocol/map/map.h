@@ -239,6 +239,7 @@ struct map_lambda {
     /* Pairs of an output and when it was added, in that order. One without a pair has always been known. May be NULL.
      */
     struct json_t *output_times;
+    struct json_t *joins; /* see joins.h; NULL: no run has read by event time */
     uint64_t disabled_ns; /* since when it has been disabled, if it has outputs; else 0 */
     uint64_t missed_ns;   /* from this event time on, its joins or windows may have missed inputs; 0: never */
     uint64_t suspect_ns;  /* the same, until a node has checked whether they can have passed that time */

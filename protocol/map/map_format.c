@@ -5,6 +5,7 @@
 #include "protocol/lambda/backfill/lambda_pins.h"
 #include "protocol/lambda/deletes.h"
 #include "protocol/lambda/files/signature.h"
+#include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/graph/stages.h"
 #include "protocol/map/map__.h"
 #include "protocol/map/pool_options.h"
@@ -262,6 +263,8 @@ static json_t *format_lambda(const struct map_lambda *lambda, uint32_t level)
         good = set(item, STAGES_OUTPUTS, json_deep_copy(lambda->outputs));
     if (good && lambda->output_times != NULL)
         good = set(item, STAGES_TIMES, json_deep_copy(lambda->output_times));
+    if (good && lambda->joins != NULL)
+        good = set(item, JOINS_MEMBER, json_deep_copy(lambda->joins));
     if (good && lambda->from_cancelled)
         good = set(item, "from_cancelled", json_true());
     if (good && lambda->former.registered_ns != 0)

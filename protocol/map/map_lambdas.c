@@ -7,6 +7,7 @@
 #include "protocol/lambda/deletes.h"
 #include "protocol/lambda/files/signature.h"
 #include "protocol/lambda/graph/graph.h"
+#include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/graph/stages.h"
 #include "protocol/lambda/options/permissions.h"
 #include "protocol/map/map__.h"
@@ -294,6 +295,9 @@ static enum sluice_status read_lambda(const struct map__reading *reading, const 
     if (status == SLUICE_OK && ((lambda->outputs != NULL && !outputs_valid(lambda->outputs)) ||
                                 (lambda->output_times != NULL && !output_times_valid(lambda->output_times))))
         status = map__refuse(reading, "cluster map: lambda %.64s has malformed outputs", lambda->name);
+    lambda->joins = json_incref(json_object_get(item, JOINS_MEMBER));
+    if (status == SLUICE_OK && lambda->joins != NULL && !joins_read(lambda->joins, &(struct joins){0}))
+        status = map__refuse(reading, "cluster map: lambda %.64s has malformed joins", lambda->name);
     const json_t *former = json_object_get(item, "former");
     if (status == SLUICE_OK && former != NULL)
         status = map__number_of(reading, former, "a backfill", "from_ns", 0, UINT64_MAX, &lambda->former.from_ns);

@@ -22,6 +22,8 @@ static enum query_kind kind_of(uint8_t type, const struct wire_query *wire)
     case WIRE_GET:
         if (!has(wire, WIRE_QUERY_AUTHOR))
             return QUERY_GET;
+        if (wire->key_size > 0 && wire->operation == AUTHORS_QUERY)
+            return QUERY_AUTHORS;
         return wire->key_size > 0 && wire->operation == PRECEDENCE_QUERY ? QUERY_PRECEDENCE : QUERY_AUTHOR;
     case WIRE_DIFFERENCE:
         return QUERY_DIFFERENCE;
@@ -217,6 +219,9 @@ static void decode(const struct wire_query *wire, struct query *out)
         break;
     case QUERY_AUTHOR:
         decode_author(wire, out);
+        break;
+    case QUERY_AUTHORS:
+        out->authors = (struct query_authors){wire->time_from, wire->time_to, wire->object_version};
         break;
     case QUERY_PRECEDENCE:
         decode_precedence(wire, out);

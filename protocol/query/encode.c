@@ -13,7 +13,7 @@ enum wire_type query_type(const struct query *self)
         [QUERY_TIME] = WIRE_TIME,       [QUERY_GET] = WIRE_GET,        [QUERY_DIFFERENCE] = WIRE_DIFFERENCE,
         [QUERY_AUTHOR] = WIRE_GET,      [QUERY_PRECEDENCE] = WIRE_GET, [QUERY_LIST] = WIRE_LIST,
         [QUERY_HISTORY] = WIRE_HISTORY, [QUERY_SERIES] = WIRE_HISTORY, [QUERY_RANGE] = WIRE_HISTORY,
-        [QUERY_WATCH] = WIRE_WATCH,
+        [QUERY_WATCH] = WIRE_WATCH,     [QUERY_AUTHORS] = WIRE_GET,
     };
     return types[self->kind];
 }
@@ -81,6 +81,15 @@ static void encode_author(const struct query_author *author, struct wire_query *
     wire->from = author->revision;
     wire->operation = author->operation;
     wire->epoch = author->epoch;
+}
+
+static void encode_authors(const struct query_authors *authors, struct wire_query *wire)
+{
+    wire->flags = WIRE_QUERY_AUTHOR;
+    wire->operation = AUTHORS_QUERY;
+    wire->time_from = authors->from;
+    wire->time_to = authors->to;
+    wire->object_version = authors->behind;
 }
 
 static void encode_precedence(const struct query_precedence *precedence, struct wire_query *wire)
@@ -180,6 +189,9 @@ static struct slice encode(const struct query *self, struct wire_query *wire)
         break;
     case QUERY_AUTHOR:
         encode_author(&self->author, wire);
+        break;
+    case QUERY_AUTHORS:
+        encode_authors(&self->authors, wire);
         break;
     case QUERY_PRECEDENCE:
         encode_precedence(&self->precedence, wire);

@@ -28,6 +28,7 @@
 #define WIRE_QUERY_KIND_ORIGINS 2U /* kind of a listing */
 #define GET_TAKES_RENUMBERED    1U /* from */
 #define PRECEDENCE_QUERY        1U /* operation, with WIRE_QUERY_AUTHOR and a key */
+#define AUTHORS_QUERY           2U /* likewise */
 #define AUTHOR_WITH_EVIDENCE    1U /* limit */
 #define AUTHOR_WITH_COPIES      1U /* length */
 #define CUT_NEEDS_TAGS          1U /* to, of a range */

@@ -12,6 +12,7 @@ enum query_kind : uint8_t {
     QUERY_GET,
     QUERY_DIFFERENCE,
     QUERY_AUTHOR,
+    QUERY_AUTHORS,
     QUERY_PRECEDENCE,
     QUERY_LIST,
     QUERY_HISTORY,
@@ -38,6 +39,12 @@ struct query_author {
     bool with_copies; /* asks for WIRE_AUTHOR_COPY and WIRE_AUTHOR_WITHDRAWAL */
     uint16_t operation;
     uint64_t version, revision, epoch;
+};
+
+/* The same for a key's versions in a span of event times, superseded ones included. */
+struct query_authors {
+    uint64_t from, to; /* inclusive */
+    uint64_t behind;   /* the page begins behind this version, whose event time is `from`; 0: at that time */
 };
 
 /* May a lambda's write change the key's current value? See protocol/lambda/backfill/precedence.h. */
@@ -165,6 +172,7 @@ struct query {
     union {
         struct query_get get; /* and difference */
         struct query_author author;
+        struct query_authors authors;
         struct query_precedence precedence;
         struct query_list list;
         struct query_history history;

@@ -146,7 +146,9 @@ static json_t *list_for(const struct outdated *self, const struct map *map, enum
     for (struct impact_stage *each = walk->stages; each < walk->stages + walk->count; each++) {
         const struct reader *reader = find_reader(self, each->lambda->name);
         if (reader != NULL)
-            impact_extend(cause == OUTDATED_BY_CORRECTION ? &each->own : &each->imported, reader->events);
+            impact_extend(cause >= OUTDATED_BY_CORRECTION ? &each->own : &each->imported, reader->events);
+        if (reader != NULL && cause == OUTDATED_BY_WITHDRAWAL && reader->events.to != 0)
+            each->follows = false;
         if (reader != NULL && cause != OUTDATED_BY_IMPORT)
             impact_extend(&each->own, impact_joined_range(walk, each->lambda, reader->joined));
     }

@@ -9,6 +9,7 @@ enum outdated_cause {
     OUTDATED_BY_IMPORT,      /* within the lateness of the readings' pool, if it has one */
     OUTDATED_BY_LATE_IMPORT, /* beyond that lateness */
     OUTDATED_BY_CORRECTION,
+    OUTDATED_BY_WITHDRAWAL, /* which is no event, so even the lambdas that otherwise follow keep its results */
 };
 
 /* The lambdas that read the changed keys. All zero at first; free `readers`. */
@@ -25,7 +26,7 @@ struct json_t *outdated_list(const struct outdated *self, const struct map *map,
                              const struct json_t *grants);
 /* The same for all lambdas, without the entries that have OUTDATED_UNKNOWN. */
 struct json_t *outdated_known(const struct outdated *self, const struct map *map, enum outdated_cause cause);
-/* For a replacing backfill of `lambda`: the joins, since other stages follow by themselves. */
+/* For a replacing backfill of `lambda`: the stages that do not follow by themselves. */
 struct json_t *outdated_by_replace(const struct map *map, const struct map_lambda *lambda, struct withdrawn_range range,
                                    const struct json_t *grants);
 /* The joins and windows that have not waited for the results of `stage` from this event time on. Without a stage, those

@@ -9,6 +9,11 @@
 void sluice__writer(struct sluice_client *client, const struct sluice_call *call, const char *key, uint64_t version,
                     sluice_done done, void *arg);
 
+/* Appends all pages of a query_authors (protocol/lambda/author.h) to `out` before it answers OK. Borrows the key. */
+struct bytes;
+void sluice__authors(struct sluice_client *client, const struct sluice_call *call, const char *key, uint64_t from,
+                     uint64_t to, struct bytes *out, sluice_done done, void *arg);
+
 struct pipeline_progress {
     uint64_t identity; /* of the lambda */
     uint64_t oldest;   /* its events before this timestamp are finished; UINT64_MAX: all are */

@@ -126,6 +126,29 @@ static bool is_whole(const struct sluice_operation *operation)
     return operation->kind != SLUICE_PATCH && !operation->if_match && !operation->if_absent;
 }
 
+/* 0: the write is no revision. */
+static uint64_t target_of(const struct lambda_write *write)
+{
+    const uint64_t revises = run_write_revises(write);
+    return revises == RUN_REVISES_NOTHING ? 0 : revises & ~RUN_RETRACTS;
+}
+
+static bool retracts(const struct lambda_write *write)
+{
+    return (run_write_revises(write) & RUN_RETRACTS) != 0;
+}
+
+static bool add_marks(const struct lambda_write *write, const struct sluice_operation *put, bool backdated,
+                      bool replaces, struct stored_labels *out)
+{
+    struct sluice_labels scratch;
+    size_t size = put->labels_size;
+    const char *own = labels_unmarked(put->labels, &size, &scratch);
+    return stored_labels_read(own, size, out) == NULL && (!backdated || labels_add_name(out, BACKDATED_LABEL)) &&
+           (target_of(write) != 0 ? labels_add_revision(out, target_of(write), retracts(write))
+                                  : !replaces || labels_add_name(out, REPLACES_LABEL));
+}
+
 /* Gives a put the labels of its verdict. False: it makes sense only as a change of the current value, or they
  * do not fit. */
 static bool place(const struct effect *self, struct sluice_operation *put, struct stored_labels *labels)
@@ -133,13 +156,12 @@ static bool place(const struct effect *self, struct sluice_operation *put, struc
     const struct run_origin *origin = &self->write->origin;
     const bool backdated = self->precedence.verdict == PRECEDENCE_BACKDATED;
     const bool timed = put->has_object_time || !evidence_is_of_batch(self->write->evidence);
-    const bool replaces = timed && self->precedence.replaces != 0;
+    const bool replaces = (timed && self->precedence.replaces != 0) || target_of(self->write) != 0;
     const bool recomputes = timed && (run_origin_marks(origin) & RUN_ORIGIN_RECOMPUTES) != 0;
     if (self->precedence.verdict == PRECEDENCE_NONE || put->kind != SLUICE_PUT || !is_whole(put))
         return self->precedence.verdict == PRECEDENCE_CURRENT;
     if (backdated || replaces) {
-        if (!labels_mark(put->labels, put->labels_size, backdated ? BACKDATED_LABEL : REPLACES_LABEL, 0, labels) ||
-            (backdated && replaces && !labels_add_name(labels, REPLACES_LABEL)))
+        if (!add_marks(self->write, put, backdated, replaces, labels))
             return !backdated;
         put->labels = labels->text;
         put->labels_size = labels->size;
@@ -167,13 +189,14 @@ static void send_write(void *arg, const struct sluice_answer *answer)
     struct sluice_write request = self->request;
     struct write__identity as = self->as;
     struct stored_labels labels;
-    if (builds(self->write))
+    if (builds(self->write) && !retracts(self->write))
         keep_order(self);
     if (!run_origin_asks(&self->write->origin)) {
         if (self->precedence.verdict == PRECEDENCE_CURRENT) /* nothing keeps the old results out yet */
             ((struct wire_run *)(void *)self->run)->flags |= WIRE_RUN_TOMBSTONE;
     } else if (place(self, &operation, &labels)) {
-        const bool is_plain = self->precedence.verdict == PRECEDENCE_BACKDATED && !self->precedence.replaces;
+        const bool is_plain = self->precedence.verdict == PRECEDENCE_BACKDATED && !self->precedence.replaces &&
+                              target_of(self->write) == 0;
         as.origin_time = is_plain ? 0 : self->precedence.guard;
         if (!is_plain && self->succeeds != 0) {
             ((struct wire_run *)(void *)self->run)->flags |= WIRE_RUN_SUCCEEDS;
@@ -226,6 +249,8 @@ static void describe(const struct effect *self, struct query_precedence *query)
     query->marks = run_origin_marks(&write->origin) | (is_whole(&self->operation) ? PRECEDENCE_WHOLE : 0) |
                    (self->operation.has_object_time ? PRECEDENCE_TIMED : 0) |
                    (evidence_is_of_batch(write->evidence) ? PRECEDENCE_BATCH : 0) |
+                   (run_write_revises(write) != 0 ? PRECEDENCE_MATCHED : 0) |
+                   (target_of(write) != 0 ? PRECEDENCE_REVISES : 0) | (retracts(write) ? PRECEDENCE_RETRACTS : 0) |
                    (backfill != NULL && backfill->replace.to_ns == REPLACE_NO_END ? PRECEDENCE_OPEN_ENDED : 0);
     query->origin_event_time = write->origin.object_time;
     query->event_time = self->operation.has_object_time ? self->operation.object_time_ns : query->origin_event_time;

@@ -28,7 +28,7 @@ static struct sluice_operation operation_of(const struct lambda_write *write)
         .value = write->owner,
         .data_size = write->value_size,
         .if_match = (write->flags & WIRE_IF_VERSION) != 0,
-        .if_version = write->if_version,
+        .if_version = run_write_revises(write) != 0 ? 0 : write->if_version,
         .if_absent = (write->flags & WIRE_IF_ABSENT) != 0,
         .if_present = (write->flags & WIRE_IF_PRESENT) != 0,
         .has_object_time = (write->flags & WIRE_OBJECT_TIME) != 0,

@@ -3,6 +3,7 @@
 
 #include "core/cluster/changes__.h"
 #include "protocol/lambda/backfill/replace.h"
+#include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/graph/stages.h"
 
 static enum sluice_status add_all(struct map_lambda *lambda, const json_t *outputs)
@@ -51,6 +52,16 @@ static void add_suspects(struct edit *edit)
     }
 }
 
+/* False: no memory. */
+static bool add_joins(const struct edit *edit, struct map_lambda *lambda)
+{
+    struct joins more;
+    if (!joins_read(json_object_get(edit->document, JOINS_MEMBER), &more) || joins_cover(lambda->joins, &more))
+        return true;
+    more.noted_ns = edit->change->time;
+    return joins_add(&lambda->joins, &more);
+}
+
 /* Any later change may have added to the suspicion, or ended it. */
 static void end_suspicion(struct edit *edit, struct map_lambda *lambda, bool has_missed)
 {
@@ -80,6 +91,8 @@ enum sluice_status change__lambda_outputs(struct edit *edit)
         return SLUICE_OK;
     }
     add_suspects(edit);
+    if (!add_joins(edit, lambda))
+        return SLUICE_MEMORY;
     const enum sluice_status status =
         output_times_stamp(lambda, 0) ? change__take_outputs(edit, lambda) : SLUICE_MEMORY;
     return status != SLUICE_OK || output_times_stamp(lambda, edit->change->time) ? status : SLUICE_MEMORY;
@@ -118,6 +131,8 @@ static enum sluice_status inherit(const struct edit *edit, const struct map_lamb
     if (after->output_times == NULL && before->output_times != NULL &&
         (after->output_times = json_deep_copy(before->output_times)) == NULL)
         return SLUICE_MEMORY;
+    if (after->joins == NULL && before->joins != NULL && (after->joins = json_deep_copy(before->joins)) == NULL)
+        return SLUICE_MEMORY;
     return add_all(after, before->outputs);
 }
 
@@ -127,7 +142,8 @@ enum sluice_status change__follow_stages(struct edit *edit)
     enum sluice_status status = SLUICE_OK;
     for (size_t i = 0; map != NULL && status == SLUICE_OK && i < map->lambda_count; i++) {
         const struct map_lambda *before = &map->lambdas[i];
-        const bool is_known = before->outputs != NULL || before->missed_ns != 0 || before->suspect_ns != 0;
+        const bool is_known =
+            before->outputs != NULL || before->joins != NULL || before->missed_ns != 0 || before->suspect_ns != 0;
         for (size_t k = 0; is_known && status == SLUICE_OK && k < edit->next->lambda_count; k++) {
             struct map_lambda *after = &edit->next->lambdas[k];
             if (after->identity == before->identity &&

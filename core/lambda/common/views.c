@@ -163,8 +163,7 @@ uint32_t lambda__backfill_terms(const struct lambda__event *event)
     return RUN_TERMS_SOURCE | place << RUN_TERMS_PLACE_SHIFT;
 }
 
-/* The background backfill whose cursor has the event, or NULL. */
-static const struct map_background *own_backfill(const struct lambda__event *event)
+const struct map_background *lambda__own_backfill(const struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
     const struct map_background *each = &event->lambda->background;
@@ -177,13 +176,14 @@ static const struct map_background *own_backfill(const struct lambda__event *eve
 
 json_t *lambda__backfill_pins(const struct lambda__event *event)
 {
-    if (lambda__event_resumed(event)) /* its record has those that applied in the original store */
+    if (lambda__event_resumed(event) &&
+        !lambda__event_revises(event)) /* its record has those that applied in the original store */
         return NULL;
     const struct lambda *lambda = event->lambda;
     const struct run_origin *origin = &event->origin;
     const uint64_t time = run_origin_is_window(origin) ? origin->object_time : origin->time;
-    return map_background_pins(&lambda->background, own_backfill(event), lambda->pins, lambda->pins_until_ns, time,
-                               event->time);
+    return map_background_pins(&lambda->background, lambda__own_backfill(event), lambda->pins, lambda->pins_until_ns,
+                               time, event->time);
 }
 
 uint64_t lambda__mix(uint64_t hash)

@@ -244,7 +244,12 @@ static inline bool lambda__event_internal(const struct lambda__event *event)
 {
     return event->replays || event->timer;
 }
-/* Has a restore queued it? See resumed__.h. */
+/* May it take the place of an earlier event, or repeat one? A replacing backfill has withdrawn the earlier results. */
+static inline bool lambda__event_revises(const struct lambda__event *event)
+{
+    return (run_origin_marks(&event->origin) & (RUN_ORIGIN_REPLACES | RUN_ORIGIN_RECOMPUTES)) == RUN_ORIGIN_REPLACES;
+}
+/* Has a restore or a join's follower queued it? See resumed__.h. */
 static inline bool lambda__event_resumed(const struct lambda__event *event)
 {
     return event->replays && !wire_key_internal(event->text, event->key_size);
@@ -284,6 +289,8 @@ uint32_t lambda__replayed_place(const void *value, uint64_t size);
 bool lambda__watched(const struct lambda *lambda, const char *key, size_t size);
 /* Is it a change below a prefix of its lambda's fan-in? */
 bool lambda__event_is_input(const struct lambda__event *event);
+/* The background backfill whose cursor has the event, or NULL. */
+const struct map_background *lambda__own_backfill(const struct lambda__event *event);
 /* Borrowed. NULL: the lambda's backfill has no pins, or the event is not part of it. */
 struct json_t *lambda__backfill_pins(const struct lambda__event *event);
 /* The flags of struct wire_run_terms by which another node finds the same pins. */

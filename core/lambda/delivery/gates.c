@@ -29,7 +29,8 @@ static bool may_run_ahead(const struct lambda__event *event)
     const struct lambda__line *line = event->line;
     const struct lambda__event *ahead = event->ahead;
     return line->results < lead_of(event->lambda) && !line->troubled && ahead->batch_end == 0 &&
-           ahead->outbox.covered == 0 && ahead->lambda == event->lambda && !needs_stored_state(event);
+           ahead->outbox.covered == 0 && ahead->lambda == event->lambda && !needs_stored_state(event) &&
+           !lambda__event_revises(event); /* it looks for the results ahead in the store */
 }
 
 static bool may_begin(const struct lambda__event *event)

@@ -103,7 +103,7 @@ void lambda__outputs_note(const struct lambda__event *event, struct lambda__outb
     struct lambda__slot *slot = event->item.feed->slot;
     struct lambda__outputs *self = &slot->outputs;
     /* Later stages wait neither for a parked event, nor for long for a lambda that does not run. */
-    const bool passed = event->replays ? !lambda__event_resumed(event) : is_older(event, STAGE_STOPPED_WAIT_NS);
+    const bool passed = event->replays ? !lambda__event_resumed(event) : is_older(event, STAGES_STOPPED_WAIT_NS);
     bool waits = false;
     for (const struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next) {
         if (effect->purpose != LAMBDA__EFFECT)

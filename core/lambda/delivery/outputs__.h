@@ -4,6 +4,8 @@
 #ifndef LAMBDA_OUTPUTS_INTERNAL_H
 #define LAMBDA_OUTPUTS_INTERNAL_H
 
+#include <stdatomic.h>
+
 #include "protocol/lambda/backfill/impact.h"
 
 struct lambda__event;
@@ -21,11 +23,14 @@ struct lambda__findings {
 
 /* Under the host's lock. */
 struct lambda__outputs {
-    struct json_t *written; /* on this node; see protocol/lambda/graph/stages.h */
-    struct json_t *listed;  /* a copy of the map's */
-    bool has_unlisted;      /* the map lacks some of `written` */
-    bool is_refused;        /* and cannot take them, so no result waits until the next map */
-    uint64_t known_at;      /* after this timestamp, the gateways know all of `listed` */
+    struct json_t *written;                       /* on this node; see protocol/lambda/graph/stages.h */
+    struct json_t *listed;                        /* a copy of the map's */
+    bool has_unlisted;                            /* the map lacks some of `written` */
+    bool is_refused;                              /* and cannot take them, so no result waits until the next map */
+    uint64_t known_at;                            /* after this timestamp, the gateways know all of `listed` */
+    struct json_t *listed_joins, *unlisted_joins; /* the map's, and those that it lacks; see joins.h. May be NULL */
+    struct json_t *followed;                      /* as joins_followed gives them */
+    atomic_bool reach_fan_in;                     /* its results do, through any number of stages; needs no lock */
     struct lambda__findings findings;
     bool is_awaited;           /* a result waits for the next round */
     uint64_t rounds, recorded; /* the last round that has begun, and the last one that has succeeded */

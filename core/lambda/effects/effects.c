@@ -131,6 +131,9 @@ int lambda__effect_take(struct sluice_context *context, const uint8_t *at, uint6
     };
     if (effect.key == NULL || effect.content_type == NULL)
         return SLUICE_LAMBDA_MEMORY;
+    /* Only another node may revise a result, and not a run's process. */
+    if (context->run != NULL && (effect.flags & WIRE_IF_VERSION) == 0 && effect.if_version != 0)
+        return SLUICE_LAMBDA_INVALID;
     if (more.state)
         return head.content_type_size <= WIRE_CONTENT_TYPE_BYTES_MAX ? state_take(context, &effect)
                                                                      : SLUICE_LAMBDA_INVALID;

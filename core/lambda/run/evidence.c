@@ -23,6 +23,7 @@ void lambda__evidence_reset(struct sluice_context *context)
     self->count = self->keys_size = self->omitted = 0;
     self->open = self->lacks_model = false;
     self->models = NULL;
+    self->replayed.number = 0;
 }
 
 static void merge(struct evidence_item *self, const struct evidence_item *more)
@@ -127,8 +128,9 @@ static struct evidence_head head_of(const struct sluice_context *context, bool r
                            (view->timer != NULL         ? EVIDENCE_TIMER
                             : view->object.version == 0 ? EVIDENCE_TRIGGER
                                                         : 0) |
-                           (lambda__joins(lambda) ? EVIDENCE_JOIN : 0) | (of_batch ? EVIDENCE_BATCH : 0) |
-                           (shares_commit ? EVIDENCE_MEMBER : 0) | (replays ? EVIDENCE_REPLAY : 0)),
+                           (lambda__joins(lambda) || context->followed != NULL ? EVIDENCE_JOIN : 0) |
+                           (of_batch ? EVIDENCE_BATCH : 0) | (shares_commit ? EVIDENCE_MEMBER : 0) |
+                           (replays ? EVIDENCE_REPLAY : 0)),
         .omitted = (uint16_t)MIN(context->evidence->omitted, UINT16_MAX),
         .name = lambda->slot->name,
         .name_size = strlen(lambda->slot->name),
@@ -144,6 +146,13 @@ static struct evidence_head head_of(const struct sluice_context *context, bool r
         .batch_span = of_batch ? at - context->events[0]->object.time_ns : 0};
     if (shares_commit)
         head.event = context->batch->members[context->member - 1].number;
+    const struct lambda__replayed *replayed = &context->evidence->replayed;
+    if (replayed->number != 0) {
+        head.flags |= EVIDENCE_MEMBER;
+        head.shard = replayed->shard;
+        head.epoch = replayed->epoch;
+        head.event = replayed->number;
+    }
     (void)hex_read(lambda->sha256, head.sha256, sizeof(head.sha256));
     return head;
 }
@@ -161,9 +170,9 @@ static void begin(struct sluice_context *context, bool replays, unsigned writes)
     }
 }
 
-void lambda__evidence_open(struct sluice_context *context, const struct lambda__event *event)
+void lambda__evidence_open(struct sluice_context *context, const struct lambda__event *event, bool may_retract)
 {
-    if (context->evidence != NULL && context->outbox.count > 0)
+    if (context->evidence != NULL && (context->outbox.count > 0 || may_retract))
         begin(context, event->replays, context->outbox.count);
 }
 

@@ -17,6 +17,9 @@ struct lambda__evidence {
         bool unfinished; /* more pages may follow */
         uint16_t member; /* for which it was read */
     } reads[LAMBDA__EVIDENCE_READS];
+    struct lambda__replayed {
+        uint64_t shard, epoch, number; /* 0: the run is no replay, or its event's place is unknown */
+    } replayed;
     struct lambda__used_model *models; /* of a batch, in the context's arena */
     bool lacks_model;                  /* for want of memory */
     char keys[4 * EVIDENCE_BYTES_MAX];
@@ -42,7 +45,7 @@ void lambda__evidence_note_one(struct sluice_context *context, const char *key,
 
 /* These follow a successful run in this order. Sealing gives the outbox its evidence, or that of each
  * event if the result splits; false: no memory. */
-void lambda__evidence_open(struct sluice_context *context, const struct lambda__event *event);
+void lambda__evidence_open(struct sluice_context *context, const struct lambda__event *event, bool may_retract);
 void lambda__evidence_model(struct sluice_context *context, const char *key, uint64_t version, uint64_t time);
 bool lambda__evidence_seal(struct sluice_context *context) SLUICE_MUST_CHECK;
 

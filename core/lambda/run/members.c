@@ -52,12 +52,13 @@ void lambda__members_date(struct sluice_context *context)
     const uint32_t count = MAX(context->event_count, 1);
     for (struct lambda__effect *effect = context->outbox.first; effect != NULL; effect = effect->next) {
         const uint32_t member = effect->member >= 1 && effect->member <= count ? effect->member : count;
-        const struct sluice_lambda_object *event = &event_at(context, member - 1)->object;
-        if (effect->purpose != LAMBDA__EFFECT || effect->remove || (effect->flags & WIRE_OBJECT_TIME) != 0 ||
-            event->object_time_ns == event->time_ns || event->object_time_ns == 0)
+        const struct sluice_event *event = event_at(context, member - 1);
+        const uint64_t time = context->lambda->options.cut == LAMBDA_CUT_ORIGIN ? event->origin_object_time_ns
+                                                                                : event->object.object_time_ns;
+        if (effect->purpose != LAMBDA__EFFECT || effect->remove || (effect->flags & WIRE_OBJECT_TIME) != 0 || time == 0)
             continue;
         effect->flags |= WIRE_OBJECT_TIME;
-        effect->object_time = event->object_time_ns;
+        effect->object_time = time;
     }
 }
 

@@ -5,6 +5,7 @@
 #include "core/base/text.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/effects/effects__.h"
+#include "core/lambda/results/joined__.h"
 #include "core/lambda/run/evidence__.h"
 #include "core/lambda/run/lost_pools__.h"
 #include "core/lambda/run/permit__.h"
@@ -213,7 +214,8 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
     const struct lambda_query valid = for_env(&query);
     const bool continues = position->cursor[0] != '\0';
     const bool joined = wait_for_covers(context->lambda->options.wait_for, valid.key, valid.prefix);
-    enum sluice_status status = joined ? fetch_joined(&filling, &valid) : fetch(&filling, &valid, 0);
+    enum sluice_status status =
+        joined || joined__reads_anew(context, &valid) ? fetch_joined(&filling, &valid) : fetch(&filling, &valid, 0);
     if (joined && status == SLUICE_OK && valid.kind == LAMBDA_QUERY_NEAREST && position->provisional &&
         !ends_by(&valid, context->join.event_time))
         tolerance__warn_unfinished(context, valid.key);
@@ -222,6 +224,8 @@ int lambda__query_page(struct sluice_context *context, const struct sluice_query
     position->ended = position->cursor[0] == '\0';
     if (status == SLUICE_OK && filling.result == 0)
         note_page(&filling, &valid, continues);
+    if (valid.by_object_time && !continues && (status == SLUICE_OK || status == SLUICE_NOT_FOUND))
+        joined__note(context, &valid);
     return filling.result != 0 ? filling.result : lost_pools__code(context, valid.key, status);
 }
 

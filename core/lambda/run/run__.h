@@ -42,7 +42,8 @@ struct sluice_context {
     const struct lambda *lambda;
     const struct sluice_event *event;
     struct lambda_call call;
-    struct lambda__join join; /* all zero unless the lambda has wait_for */
+    struct lambda__join join; /* all zero unless the lambda has wait_for, or the run has `followed` */
+    struct json_t *followed;  /* NULL, or the keys that it reads anew; see results/joined__.h */
     bool last_read_final;
     bool allows_partial;  /* see SLUICE_QUERY_ALLOW_PARTIAL */
     uint64_t extended_ns; /* by host->extend_deadline */
@@ -64,6 +65,7 @@ struct sluice_context {
     enum sluice_status no_room; /* OK, or why the writes of its state's last run are unfinished */
     bool repeats;               /* the run is discarded and repeated, as after a conflict */
     bool timer_void;            /* its timer was changed after it had fired */
+    bool timer_waits;           /* its window does not close in this run */
     uint64_t timers_before;     /* timers that were due before this time must run first */
     struct lambda__reads reads;
     struct lambda__run *run; /* NULL in a sandboxed process */

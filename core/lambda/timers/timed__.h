@@ -79,6 +79,8 @@ int lambda__timer_cancel(struct sluice_context *context, const char *name, const
 int lambda__timer_arm(struct sluice_context *context, struct lambda__timer *timer);
 /* The same for a timer that may be set already, under either name. */
 int lambda__timer_rearm(struct sluice_context *context, struct lambda__timer *timer);
+/* If the timer's window is pending, makes its run include the run's event, and returns 1. Otherwise 0, or an error. */
+int lambda__timer_postpone(struct sluice_context *context, const struct lambda__timer *timer);
 /* Cancels the timer if its slot holds it. */
 int lambda__timer_disarm(struct sluice_context *context, const struct lambda__timer *timer);
 /* As sluice_context.load_state. Makes the run wait if it touches a timer that was due before its event. */

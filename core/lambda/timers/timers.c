@@ -8,6 +8,7 @@
 #include "core/lambda/run/members__.h"
 #include "core/lambda/run/permit__.h"
 #include "core/lambda/timers/timed__.h"
+#include "protocol/event_time/corrections.h"
 #include "protocol/text/hex.h"
 
 /* --- Setting and cancelling ---------------------------------------------------------------------------------------*/
@@ -128,6 +129,42 @@ int lambda__timer_rearm(struct sluice_context *context, struct lambda__timer *ti
         return result;
     return !entry->remove && holds(entry->value, entry->value_size, &own) ? entry_set(context, entry, &own)
                                                                           : lambda__timer_arm(context, timer);
+}
+
+/* Will the pending window fire after this event? Otherwise the commit checks that it has not, or voids the run of one
+ * that has. 1: it will now; 0: the name does not hold that window. */
+static int postpone(struct sluice_context *context, const struct lambda__timer *timer)
+{
+    struct lambda__timer_name name;
+    struct lambda__timer held;
+    struct sluice_lambda_object stored = {0};
+    struct lambda__effect *entry = context->outbox.states;
+    lambda__timer_name(timer, &name);
+    while (entry != NULL && strcmp(entry->key, name.text) != 0)
+        entry = entry->next;
+    if (entry != NULL) /* an earlier event of the batch has seen to it */
+        return !entry->remove && holds(entry->value, entry->value_size, timer);
+    int result = context->load_state(context, name.text, &stored);
+    if (result != 0)
+        return result;
+    const bool is_held =
+        holds(stored.value, stored.size, timer) && lambda__timer_read(&held, stored.value, stored.size);
+    if (!is_held || (!held.head.fired && held.head.due > context->event->object.time_ns))
+        return is_held;
+    result = lambda__state_add(context, name.text, &stored, &entry);
+    if (result != 0 || !held.head.fired)
+        return result != 0 ? result : 1;
+    held.head.fired = 0;
+    held.head.due = timer->head.due;
+    result = entry_set(context, entry, &held);
+    return result != 0 ? result : 1;
+}
+
+int lambda__timer_postpone(struct sluice_context *context, const struct lambda__timer *timer)
+{
+    struct lambda__timer own = *timer;
+    own.head.slot = 0;
+    return postpone(context, timer) ?: postpone(context, &own);
 }
 
 static int load_stored(struct sluice_context *context, const char *name, struct sluice_lambda_object *out)
@@ -273,7 +310,7 @@ static enum lambda__begun change_begin(struct sluice_context *context, const str
         if (timed.kind == LAMBDA__WINDOW)
             begun = context->batch != NULL ? windows_open_for_batch(context, i)
                                            : lambda__windows_open(context, i, &event->origin);
-        else if (timed.kind == LAMBDA__FAN_IN)
+        else if (timed.kind == LAMBDA__FAN_IN && !labels_retract(view->labels, strlen(view->labels)))
             begun = lambda__fan_in(context, i, &event->origin, NULL, view);
     }
     return begun == LAMBDA__FAIL ? begun : LAMBDA__CALL;
@@ -296,12 +333,13 @@ enum lambda__begun lambda__timed_begin(struct sluice_context *context, const str
         int result = lambda__state_load(context, name.text, &stored);
         if (result != 0)
             return lambda__timed_fail(context, "reading the timer", result);
-        context->timer_void = stored.version != event->version;
+        context->timer_void = context->timer_waits = stored.version != event->version;
         if (context->timer_void)
             return LAMBDA__SKIP;
     }
     size_t index = lambda__timed_find(lambda->wanted, lambda->wanted_count, timer->text, timer->key);
     if (index == lambda->wanted_count) {
+        context->timer_waits = true;
         lambda__count(lambda->slot, "dropped_timers", 1);
         lambda__print(lambda->slot, "%s is dropped: this version of the lambda has no handler for it",
                       lambda__event_label(event).text);

@@ -7,9 +7,11 @@
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/upstream__.h"
 #include "protocol/event_time/backdated.h"
+#include "protocol/event_time/corrections.h"
 
 #define SLOTS_MAX        65536u
 #define BACKFILL_WAIT_NS (10 * NS_PER_S)
+#define GATHER_NS        (200 * NS_PER_MS) /* in which further changes share a window's next run */
 
 struct search {
     uint64_t found; /* an event time; 0: none */
@@ -159,13 +161,47 @@ static uint64_t backfill_known(const struct sluice_context *context, const struc
     return is_old ? lambda->registered_ns : 0;
 }
 
+static uint32_t slot_of(const struct lambda__timed *timed, uint64_t start, uint64_t lateness)
+{
+    const uint64_t open = timed->span / timed->step + lateness / timed->step + 8;
+    return (uint32_t)(start / timed->step % MIN(open, SLOTS_MAX) + 1);
+}
+
+/* A window that has run does so again if the event changes it. `opened` has the starts of those that it opens. */
+static int reopen(struct sluice_context *context, struct lambda__timer timer, uint32_t marks,
+                  struct withdrawn_range opened)
+{
+    const struct sluice_lambda_object *event = &context->event->object;
+    const uint64_t time = event->object_time_ns, first = first_start(&timer.timed, time);
+    const bool is_late = (marks & (RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES)) != 0;
+    uint64_t lateness = 0;
+    if ((!is_late && event->time_ns < first + timer.timed.span) ||
+        atomic_load(&context->host->delivery.level) < RUN_REVISIONS_LEVEL)
+        return 0;
+    int result = lateness_of(context, &lateness);
+    timer.head.origin.cycle_hops = RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES;
+    timer.head.due = event->time_ns + GATHER_NS;
+    for (uint64_t start = first; result >= 0 && lateness != 0 && start <= time; start += timer.timed.step) {
+        timer.head.since = start;
+        timer.head.slot = slot_of(&timer.timed, start, lateness);
+        if (withdrawn_range_has(opened, start) || (!is_late && event->time_ns < closing_time(&timer, lateness)) ||
+            (result = lambda__timer_postpone(context, &timer)) != 0)
+            continue;
+        if (context->lambda->options.limits.network != 0)
+            lambda__count(context->lambda->slot, "withheld_revisions", 1);
+        else
+            result = lambda__timer_arm(context, &timer);
+    }
+    return MIN(result, 0);
+}
+
 enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index, const struct run_origin *origin)
 {
     const struct lambda__watch *watch = &context->lambda->wanted[index];
     const struct sluice_lambda_object *event = &context->event->object;
     const char *labels = context->event->labels;
     struct lambda__timer timer;
-    uint64_t first, last, lateness = 0;
+    uint64_t first = 0, last = 0, lateness = 0;
     bool any = false;
     if (event->deleted || event->object_time_ns == 0 || event->object_time_ns > INT64_MAX ||
         !pattern_match(watch[-1].pattern, event->key, strlen(event->key)) ||
@@ -174,9 +210,13 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
     const uint64_t known = backfill_known(context, origin);
     const uint32_t marks = run_origin_marks(origin);
     const bool recomputes = (marks & RUN_ORIGIN_RECOMPUTES) != 0;
-    int result = event->version == 0 ? SLUICE_LAMBDA_INVALID
-                 : known != 0        ? old_windows(context, &timer.timed, known, &first, &last, &any)
-                                     : new_windows(context, &timer.timed, &first, &last, &any);
+    int result = event->version == 0                      ? SLUICE_LAMBDA_INVALID
+                 : labels_retract(labels, strlen(labels)) ? 0
+                 : known != 0 ? old_windows(context, &timer.timed, known, &first, &last, &any)
+                              : new_windows(context, &timer.timed, &first, &last, &any);
+    if (result == 0 && known == 0)
+        result =
+            reopen(context, timer, marks, any ? (struct withdrawn_range){first, last} : (struct withdrawn_range){1, 0});
     /* A window that was empty has no earlier result to replace. */
     timer.head.origin.cycle_hops = recomputes ? marks : marks & ~RUN_ORIGIN_REPLACES;
     if (result != 0)
@@ -184,10 +224,9 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
     if (!any)
         return LAMBDA__CALL;
     result = require_lateness(context, &lateness);
-    /* Results without an event time of their own are never late, so their windows need not wait. */
+    /* Results without an event time are never late, so their windows need not wait. */
     if (result == 0 && origin->hops > 0 && event->object_time_ns != event->time_ns)
         result = upstream__trace(context, timer.upstream);
-    uint64_t open = timer.timed.span / timer.timed.step + lateness / timer.timed.step + 8;
     const bool follows_sources = result == 0 && has_sources(context);
     const bool amends = !recomputes && (marks & RUN_ORIGIN_AMENDS) != 0;
     /* A sensor that is behind may send the window's other readings just as late as this one. Unlike an import, it gives
@@ -210,7 +249,7 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
             timer.head.due = closing_time(&timer, 0);
         if (is_behind)
             timer.head.due = MAX(timer.head.due, closing_time(&timer, event->time_ns - event->object_time_ns + margin));
-        timer.head.slot = (uint32_t)(start / timer.timed.step % (open < SLOTS_MAX ? open : SLOTS_MAX) + 1);
+        timer.head.slot = slot_of(&timer.timed, start, lateness);
         result = (recomputes ? lambda__timer_rearm : lambda__timer_arm)(context, &timer);
     }
     return result == 0 ? LAMBDA__CALL : lambda__timed_fail(context, "opening a window", result);
@@ -239,6 +278,7 @@ enum lambda__begun lambda__window_close(struct sluice_context *context, const st
         return is_emptied(context, timer) ? LAMBDA__SKIP : LAMBDA__CALL;
     if (has_sources(context))
         later.head.due = closing_time(timer, 0);
+    context->timer_waits = true;
     result = lambda__timer_arm(context, &later);
     return result == 0 ? LAMBDA__SKIP : lambda__timed_fail(context, "extending a window", result);
 }

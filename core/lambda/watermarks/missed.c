@@ -82,7 +82,7 @@ static void suspect_readers(const struct survey *survey, const struct map_lambda
 {
     const struct map *map = survey->map;
     for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++) {
-        if (each == listed || !stages_awaits(map, each, known))
+        if (each == listed || !stages_awaits(map, each, known) || stages_follows(each))
             continue;
         if (findings->passed_from != 0)
             suspect(suspects, each->name, findings->passed_from);

@@ -66,7 +66,7 @@ bool stage_advance(struct stage *self, const struct lambda_host *host, const str
         return false;
     } else if (progress->stopped) {
         self->reached = input->watermark;
-        self->reached.time = MIN(self->reached.time, input->now - STAGE_STOPPED_WAIT_NS);
+        self->reached.time = MIN(self->reached.time, input->now - STAGES_STOPPED_WAIT_NS);
     } else if (self->window_size != 0) {
         pass_windows(self, env, &call, input, progress->identity);
     } else {

@@ -5,8 +5,7 @@
 #include "core/lambda/lambda__.h"
 
 #define STAGE_ALL_WINDOWS       UINT64_MAX
-#define STAGE_STOPPED_WAIT_NS   (3600 * NS_PER_S) /* for a lambda that does not run; retention waits as long */
-#define STAGE_TENTATIVE_WAIT_NS (600 * NS_PER_S)  /* for one that may fill an empty prefix */
+#define STAGE_TENTATIVE_WAIT_NS (600 * NS_PER_S) /* for one that may fill an empty prefix */
 
 /* How far a stage and all before it have come. */
 struct watermark {

@@ -76,7 +76,7 @@ static void advance(struct tracker *self, const struct lambda_host *host, size_t
     const struct stage_input input = input_of(self, index);
     const struct stage former = step->stage;
     struct lambda_progress progress = {0};
-    if (!step->lambda->enabled && self->now > step->lambda->disabled_ns + STAGE_STOPPED_WAIT_NS) {
+    if (!step->lambda->enabled && self->now > step->lambda->disabled_ns + STAGES_STOPPED_WAIT_NS) {
         step->stage.reached = input.watermark;
         return;
     }

@@ -1,4 +1,5 @@
 /* A worker does the job that the engine has given it: usually it calls the callbacks of an event. */
+#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -8,6 +9,8 @@
 #include "core/lambda/process/process__.h"
 #include "core/lambda/remote/nodes__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/results/joined__.h"
+#include "core/lambda/results/revision__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/evidence__.h"
 #include "core/lambda/run/large__.h"
@@ -79,7 +82,7 @@ static void batch_open(struct lambda__batch *self, struct sluice_event *view, st
 
 /* All watches that match run as one. On success, context->outbox has the effects. */
 static bool call(struct lambda_host *host, struct lambda__run *run, struct lambda__process *process,
-                 struct sluice_context *context)
+                 struct revision *revision, struct sluice_context *context)
 {
     struct lambda__event *event = run->event;
     struct lambda_feed *feed = run->feed;
@@ -119,7 +122,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->deny_write = NULL;
     context->refused = false;
     context->error[0] = '\0';
-    context->repeats = false;
+    context->repeats = context->timer_waits = false;
     context->no_room = SLUICE_OK;
     if (!value_load(context, event, &view.object))
         return false;
@@ -148,24 +151,29 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         lambda__member_join(context);
     if (context->permissions != NULL && !lambda__permit_events(context))
         return false;
-    bool timed = event->lambda->timed != 0 || event->timer || timer != NULL;
+    const bool may_have_run = (event->origin.cycle_hops & RUN_ORIGIN_MARKS) != 0 || event->replays;
+    if (may_have_run && !revision__begin(revision, context, event, timer))
+        return false;
+    if (may_have_run)
+        joined__begin(context, event);
+    const bool timed = (event->lambda->timed != 0 || event->timer || timer != NULL) && !joined__is_repeat(event);
     /* A delete may have been parked while the lambda still asked for deletes. */
     const bool unwanted = event->replays && view.object.deleted && event->lambda->options.deletes == 0;
     enum lambda__begun begun = unwanted ? LAMBDA__SKIP
                                : timed  ? lambda__timed_begin(context, event, timer, &view)
                                         : LAMBDA__CALL;
-    if (event->lost && begun == LAMBDA__CALL) /* lambda__outbox_finish parks it */
+    if ((event->lost || revision->skips) && begun == LAMBDA__CALL) /* lambda__outbox_finish parks a lost one */
         begun = LAMBDA__SKIP;
     run->called = begun == LAMBDA__CALL;
     if (begun == LAMBDA__FAIL || (begun == LAMBDA__CALL && !call_where(event->lambda, process, context)) ||
         (timed && !lambda__timed_end(context, event, timer)) ||
         (context->outbox.first != NULL && !lambda__values_seal(context)))
         return false;
-    if (event->lambda->options.cut != LAMBDA_CUT_ORIGIN && atomic_load(&host->delivery.level) >= COUNTS_LATE_LEVEL)
+    if (atomic_load(&host->delivery.level) >= COUNTS_LATE_LEVEL)
         lambda__members_date(context);
     if (!context->repeats && !lambda__totals_protect(context))
         return false;
-    lambda__evidence_open(context, event);
+    lambda__evidence_open(context, event, revision->kind > REVISION_AGAIN);
     run->ended_ns = clock_monotonic_ns();
     uint64_t took = run->ended_ns - run->started_ns;
     if (took <= timeout_ns)
@@ -200,6 +208,13 @@ static enum lambda__outcome outcome_of_failure(const struct lambda__run *run, co
     return context->repeats && !run->crashed ? OUTCOME_CONFLICT : OUTCOME_FAILED;
 }
 
+static bool has_memory(struct sluice_context *context, bool has)
+{
+    if (!has)
+        (void)snprintf(context->error, sizeof(context->error), "no memory for its effects");
+    return has;
+}
+
 static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambda__run *run,
                                           struct sluice_context *context)
 {
@@ -211,17 +226,20 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     struct lambda__evidence evidence;
     context->evidence = &evidence;
     lambda__evidence_reset(context);
-    bool good = call(host, run, process, context) && !context->repeats;
+    struct revision revision = {0};
+    context->followed = NULL;
+    bool good = call(host, run, process, &revision, context) && !context->repeats;
     if (context->resource_count > 0 || process != NULL)
         lambda__resources_release(context, process);
     const bool interrupted = process != NULL && process->interrupted;
     const bool waited = context->no_room != SLUICE_OK && (process == NULL || process->late); /* not its own slowness */
     run->crashed = process != NULL && !lambda__process_rest(lambda, process) && !interrupted && !waited;
     run->status = context->no_room;
-    if (good && !(lambda__evidence_seal(context) && lambda__outbox_finish(event, &context->outbox))) {
-        (void)snprintf(context->error, sizeof(context->error), "no memory for its effects");
-        good = false;
-    }
+    good = good && has_memory(context, lambda__evidence_seal(context)) &&
+           (event->lost || revision__finish(&revision)) &&
+           has_memory(context, lambda__outbox_finish(event, &context->outbox));
+    revision__deinit(&revision);
+    json_decref(context->followed);
     context->evidence = NULL;
     const struct lambda__arena effects = context->outbox.arena;
     if (good)

@@ -4,19 +4,20 @@
 #include "core/lambda/patience.h"
 #include "core/lambda/watermarks/missed__.h"
 #include "core/lambda/workers/workers__.h"
+#include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/graph/stages.h"
 
 #define REQUEST_NS (1 * NS_PER_S) /* of a request, and until it is repeated */
 
 /* The members of a STAGES_CHANGE; none if the map needs no change. NULL: no memory. */
-static json_t *facts_of(const struct survey *survey, const char *stage, json_t *outputs, bool are_listed,
+static json_t *facts_of(const struct survey *survey, const char *stage, json_t *outputs, bool are_listed, json_t *joins,
                         const struct lambda__findings *findings)
 {
     json_auto_t *suspects = missed_suspects(survey, stage, outputs, are_listed, findings);
     if (suspects == NULL || (outputs == NULL && !are_listed))
         return NULL;
-    return json_pack("{s:O*, s:O*}", STAGES_OUTPUTS, are_listed ? NULL : outputs, STAGES_SUSPECTS,
-                     json_object_size(suspects) > 0 ? suspects : NULL);
+    return json_pack("{s:O*, s:O*, s:O*}", JOINS_MEMBER, joins, STAGES_OUTPUTS, are_listed ? NULL : outputs,
+                     STAGES_SUSPECTS, json_object_size(suspects) > 0 ? suspects : NULL);
 }
 
 /* `findings` is NULL if another lambda has taken the name. A map that is too large must not stop the results. */
@@ -45,14 +46,15 @@ uint64_t lambda__outputs_record(struct lambda__slot *slot, const struct survey *
     struct lambda__outputs *self = &slot->outputs;
     const uint64_t now_ns = clock_monotonic_ns(), identity = slot->identity, epoch = host->map_epoch;
     const bool are_listed = !self->has_unlisted, was_awaited = self->is_awaited;
-    if (are_listed && !was_awaited && self->findings.new_at == 0)
+    if (are_listed && !was_awaited && self->findings.new_at == 0 && self->unlisted_joins == NULL)
         return UINT64_MAX;
     if (now_ns < self->pause_ns)
         return self->pause_ns;
     const struct lambda__findings findings = lambda__outputs_begin_round(self);
     json_auto_t *outputs = json_deep_copy(self->written);
+    json_auto_t *joins = json_deep_copy(self->unlisted_joins);
     lambda__unlock(host);
-    json_auto_t *facts = facts_of(survey, slot->name, outputs, are_listed, &findings);
+    json_auto_t *facts = facts_of(survey, slot->name, outputs, are_listed, joins, &findings);
     const struct lambda_env *env = &host->options.env;
     const struct lambda_call call = {.deadline_ns = clock_monotonic_ns() + REQUEST_NS + patience_ns(host)};
     const bool changes = json_object_size(facts) > 0;
@@ -64,11 +66,36 @@ uint64_t lambda__outputs_record(struct lambda__slot *slot, const struct survey *
     if ((changes || status != SLUICE_OK) && host->map_epoch == epoch)
         self->pause_ns = now_ns + REQUEST_NS;
     end_round(slot, status, was_awaited, slot->identity == identity ? &findings : NULL);
-    return self->has_unlisted || self->is_awaited ? self->pause_ns : UINT64_MAX;
+    return self->has_unlisted || self->is_awaited || self->unlisted_joins != NULL ? self->pause_ns : UINT64_MAX;
 }
 
-static void follow_lambda(struct lambda__outputs *self, const struct map_lambda *entry)
+static bool reaches_fan_in(const struct map *map, const struct map_lambda *lambda)
 {
+    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
+        for (size_t i = 0; i < each->watch_count; i++)
+            if (map_watch_is_fan_in(each->watches[i].kind, each->watches[i].pattern) &&
+                stages_reaches(map, lambda, each))
+                return true;
+    return false;
+}
+
+static void follow_joins(struct lambda__outputs *self, const struct map *map, const struct map_lambda *entry)
+{
+    struct joins unlisted;
+    json_decref(self->listed_joins);
+    json_decref(self->followed);
+    self->listed_joins = entry != NULL ? json_deep_copy(entry->joins) : NULL;
+    self->followed = entry != NULL ? joins_followed(map, entry) : NULL;
+    if (entry == NULL || (joins_read(self->unlisted_joins, &unlisted) && joins_cover(self->listed_joins, &unlisted))) {
+        json_decref(self->unlisted_joins);
+        self->unlisted_joins = NULL;
+    }
+}
+
+static void follow_lambda(struct lambda__outputs *self, const struct map *map, const struct map_lambda *entry)
+{
+    follow_joins(self, map, entry);
+    atomic_store(&self->reach_fan_in, entry != NULL && reaches_fan_in(map, entry));
     const json_t *listed = entry != NULL ? entry->outputs : NULL;
     if (!json_equal(self->listed, listed)) {
         json_decref(self->listed);
@@ -104,7 +131,7 @@ void lambda__outputs_follow(struct lambda_host *host, const struct map *map, boo
     json_decref(host->delivery.read_prefixes);
     host->delivery.read_prefixes = prefixes;
     for (struct lambda__slot *slot = host->delivery.slots; slot != NULL; slot = slot->next)
-        follow_lambda(&slot->outputs, map_lambda_find(map, slot->name));
+        follow_lambda(&slot->outputs, map, map_lambda_find(map, slot->name));
 }
 
 uint64_t lambda_host_outputs_epoch(struct lambda_host *self, const char *name)

@@ -9,6 +9,7 @@
 #include "core/versions/step.h"
 #include "protocol/bulk.h"
 #include "protocol/event_time/backdated.h"
+#include "protocol/lambda/graph/stages.h"
 
 #define IMPORT_AGE_NS (60 * NS_PER_S) /* younger rows of a bulk write count as live readings */
 
@@ -101,6 +102,38 @@ enum sluice_status marks__origin(const struct replica *replica, const struct hos
             out->cycle_hops &= ~RUN_ORIGIN_AMENDS;
         return skip_superseded(replica, version, backfill->known);
     }
+    if (is_result && (out->cycle_hops & RUN_ORIGIN_RECOMPUTES) == 0 && version_target(version) != 0)
+        out->cycle_hops |= RUN_ORIGIN_REPLACES;
     return !is_result && (version->flags & VERSION_CORRECTED) != 0 ? mark_correction(replica, version, &out->cycle_hops)
                                                                    : SLUICE_OK;
+}
+
+/* Can a join have gone on without this result, although its stage was only behind? A join waits neither for a replay,
+ * nor for long for a stage that does not run, nor for a stage of which the map did not know that it writes there. */
+static bool was_unawaited(const struct replica *replica, const struct version *version, const struct run_origin *origin)
+{
+    const struct host_env *env = &replica->host->env;
+    const struct map *map = env->map != NULL ? env->map(env->arg) : NULL;
+    bool is_known = false;
+    if (run_origin_asks(origin) || origin->time + STAGES_STOPPED_WAIT_NS < version->time)
+        return true;
+    for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
+        if (!outputs_cover(map->lambdas[i].outputs, version->key, version->key_size))
+            continue;
+        if (origin->time <= output_times_last(&map->lambdas[i]) + STAGES_MAP_LAG_NS)
+            return true;
+        is_known = true;
+    }
+    return !is_known;
+}
+
+enum sluice_status marks__changes_final(const struct replica *replica, const struct wire_command *command,
+                                        const struct version *version, bool *out)
+{
+    struct run_origin origin;
+    const enum sluice_status status = marks__origin(replica, &(struct host_backfill){0}, command, version, &origin);
+    *out =
+        (run_origin_marks(&origin) & (RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES)) != 0 ||
+        (wire_run_of(command) != NULL && is_late_import(replica, version) && was_unawaited(replica, version, &origin));
+    return status;
 }

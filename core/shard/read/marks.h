@@ -9,5 +9,8 @@
 enum sluice_status marks__origin(const struct replica *replica, const struct host_backfill *backfill,
                                  const struct wire_command *command, const struct version *version,
                                  struct run_origin *out) SLUICE_MUST_CHECK;
+/* May a join that waits for the version's key have run without it? */
+[[nodiscard]] enum sluice_status marks__changes_final(const struct replica *replica, const struct wire_command *command,
+                                                      const struct version *version, bool *out);
 
 #endif

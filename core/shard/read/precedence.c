@@ -341,6 +341,25 @@ static enum sluice_status find_place(const struct inquiry *self, const struct ve
     return status;
 }
 
+/* A revision takes its target's place: as the current value, or in the history. A backfill's becomes current by the
+ * verdict so far, because it may rebuild a key that a client has overwritten or deleted. */
+static enum sluice_status place_revision(const struct inquiry *self, const struct version *current, uint64_t latest,
+                                         struct wire_precedence *out)
+{
+    bool no_place = (current->flags & VERSION_TOMBSTONE) != 0;
+    enum sluice_status status = SLUICE_OK;
+    if (asks(self, PRECEDENCE_RETRACTS)) {
+        out->verdict = no_place ? PRECEDENCE_NONE : PRECEDENCE_BACKDATED;
+    } else if (!no_place && current->object_time == self->query->event_time) {
+        out->verdict = PRECEDENCE_CURRENT;
+    } else if (out->verdict == PRECEDENCE_CURRENT && asks(self, RUN_ORIGIN_REPLACES) &&
+               asks(self, RUN_ORIGIN_BACKGROUND)) {
+        status = evicts_newer(self, latest, &no_place);
+        out->verdict = no_place ? PRECEDENCE_NONE : PRECEDENCE_BACKDATED;
+    }
+    return status;
+}
+
 /* Several events can have one event time. A backfill does not supersede what it has written itself, and a single
  * replacement cannot tell which of several results is its own. */
 static enum sluice_status find_replaced(const struct inquiry *self, struct wire_precedence *out)
@@ -390,8 +409,11 @@ enum sluice_status precedence__find(struct replica *replica, const struct query 
     if (status == SLUICE_OK && (asked->marks == 0 || asks(&self, RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_DATED)))
         status = find_place(&self, &current, latest, out);
     const bool hits_current = out->verdict != PRECEDENCE_CURRENT && current.object_time == asked->event_time;
+    if (status == SLUICE_OK && asks(&self, PRECEDENCE_REVISES))
+        status = place_revision(&self, &current, latest, out);
     version_release(&current);
-    if (status != SLUICE_OK || !asks(&self, RUN_ORIGIN_REPLACES) || (hits_current && asked->earlier_until == 0))
+    if (status != SLUICE_OK || asks(&self, PRECEDENCE_MATCHED) || !asks(&self, RUN_ORIGIN_REPLACES) ||
+        (hits_current && asked->earlier_until == 0))
         return status;
     status = find_replaced(&self, out);
     if (hits_current && out->replaces) /* only a new current value may replace the current one */

@@ -489,6 +489,7 @@ static void serve_read_now(struct replica *self, void *link, const struct wire_h
         serve_get(self, link, header, query, tries);
         break;
     case QUERY_AUTHOR:
+    case QUERY_AUTHORS:
     case QUERY_PRECEDENCE:
         serve_author(self, link, header, query, tries);
         break;

@@ -79,6 +79,79 @@ static enum sluice_status mark_copy(struct replica *self, const struct version *
     return status == SLUICE_OK && versions_deferred(self->versions) ? SLUICE_AGAIN : status;
 }
 
+/* `author_flags` are those that the log entry does not show. */
+static enum sluice_status append(struct replica *self, const struct logged *logged, const struct version *version,
+                                 struct query_author wanted, uint32_t author_flags, uint32_t flags, struct bytes *out)
+{
+    const struct run_place place = {self->group, version->operation, version->time, version->object_time};
+    const struct wire_run *run = wire_run_of(logged->command);
+    const uint8_t *evidence = run != NULL && wanted.with_evidence ? wire_run_evidence(run) : NULL;
+    struct wire_author author = author_of(logged->command, logged->view.operation, &place);
+    author.flags |= author_flags | (evidence != NULL ? WIRE_AUTHOR_EVIDENCE : 0);
+    enum sluice_status status = run == NULL && wanted.with_copies ? mark_copy(self, version, &author) : SLUICE_OK;
+    if (status == SLUICE_OK)
+        status = bytes_append(out, &author, sizeof(author));
+    if (status == SLUICE_OK && evidence != NULL)
+        status = bytes_append(out, evidence, evidence_size(evidence));
+    return status != SLUICE_OK ? status : serve__append(out, self, version, flags, false);
+}
+
+struct page {
+    struct replica *replica;
+    struct corrections *corrections;
+    uint32_t flags, count;
+    struct bytes *out;
+    uint64_t *damaged;
+    enum sluice_status status;
+};
+
+/* A run's commit is its first write, and has the others as its outbox. */
+static bool is_sole_write(const struct wire_command *command)
+{
+    const struct wire_run *run = wire_run_of(command);
+    return run != NULL && (run->flags & WIRE_RUN_COMMITS) != 0 && run->outbox_size == 0;
+}
+
+static bool add_to_page(void *arg, const struct version *version)
+{
+    struct page *self = arg;
+    struct logged logged = {0};
+    bool hidden = version_is_restated(version);
+    self->status = hidden ? SLUICE_OK : corrections_hide(self->corrections, version, &hidden);
+    if (self->status == SLUICE_OK)
+        self->status =
+            logged__read(self->replica->versions, version->revision, version->operation, &logged, self->damaged);
+    if (self->status == SLUICE_OK) {
+        const uint32_t flags =
+            (hidden ? WIRE_AUTHOR_HIDDEN : 0) | (is_sole_write(logged.command) ? WIRE_AUTHOR_SOLE : 0);
+        self->status =
+            append(self->replica, &logged, version, (struct query_author){.with_evidence = true, .with_copies = true},
+                   flags, self->flags, self->out);
+        self->count++;
+    } else if (self->status == SLUICE_GONE) {
+        self->status = SLUICE_OK;
+    }
+    buf_unref(logged.entry.body);
+    return self->status == SLUICE_OK && self->count < AUTHORS_PAGE;
+}
+
+static enum sluice_status reply_page(struct page *self, const struct query *query)
+{
+    struct versions *versions = self->replica->versions;
+    const struct versions_timeline span = {.from = query->authors.from,
+                                           .to = query->authors.to,
+                                           .behind = query->authors.behind,
+                                           .delayed = true,
+                                           .retained = true};
+    enum sluice_status status = corrections_create(versions, query->key, UINT64_MAX, &self->corrections);
+    if (status == SLUICE_OK)
+        status = versions_object_history(versions, query->key, &span, add_to_page, self);
+    corrections_destroy(self->corrections);
+    if (versions_deferred(versions))
+        return SLUICE_AGAIN;
+    return status != SLUICE_OK ? status : self->status;
+}
+
 enum sluice_status read_author__reply(struct replica *self, const struct query *query, uint32_t flags,
                                       struct bytes *out, uint64_t *damaged)
 {
@@ -90,22 +163,12 @@ enum sluice_status read_author__reply(struct replica *self, const struct query *
         const enum sluice_status found = precedence__find(self, query, &precedence, damaged);
         return found != SLUICE_OK ? found : bytes_append(out, &precedence, sizeof(precedence));
     }
+    if (query->kind == QUERY_AUTHORS)
+        return reply_page(&(struct page){.replica = self, .flags = flags, .out = out, .damaged = damaged}, query);
     enum sluice_status status =
         (query->key.size > 0 ? find_by_key : find_by_revision)(self, query, &logged, &version, damaged);
     if (status == SLUICE_OK) {
-        const struct run_place place = {self->group, version.operation, version.time, version.object_time};
-        const struct wire_run *run = wire_run_of(logged.command);
-        const uint8_t *evidence = run != NULL && query->author.with_evidence ? wire_run_evidence(run) : NULL;
-        struct wire_author author = author_of(logged.command, logged.view.operation, &place);
-        author.flags |= evidence != NULL ? WIRE_AUTHOR_EVIDENCE : 0;
-        if (run == NULL && query->author.with_copies)
-            status = mark_copy(self, &version, &author);
-        if (status == SLUICE_OK)
-            status = bytes_append(out, &author, sizeof(author));
-        if (status == SLUICE_OK && evidence != NULL)
-            status = bytes_append(out, evidence, evidence_size(evidence));
-        if (status == SLUICE_OK)
-            status = serve__append(out, self, &version, flags, false);
+        status = append(self, &logged, &version, query->author, 0, flags, out);
         version_release(&version);
     }
     buf_unref(logged.entry.body);

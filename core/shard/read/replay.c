@@ -4,6 +4,7 @@
 
 #include "core/base/audit.h"
 #include "protocol/lambda/call.h"
+#include "protocol/lambda/graph/joins.h"
 
 #define SHORT_REPLAY 8u /* entries, unless they are long batches */
 #define LONG_BATCH   (64u << 10)
@@ -82,7 +83,7 @@ enum sluice_status replay__complete(struct host__reader *reader, struct entry_re
 static bool needs_origin(const struct host__reader *reader, const struct version *version)
 {
     if (!reader->is_feed)
-        return (reader->flags & WIRE_FLAG_CALL_RESULTS) != 0;
+        return (reader->flags & (WIRE_FLAG_CALL_RESULTS | WIRE_FLAG_FOLLOWS)) != 0;
     return watch__needs_value(reader, version) || reader->feed.needs_origin == NULL ||
            reader->feed.needs_origin(reader->feed.arg, version);
 }

@@ -85,7 +85,7 @@ static void withdrawn(void *arg, const struct sluice_answer *answer)
     free(arg);
     if (json_integer_value(json_object_get(counts, "withdrawn")) > 0 &&
         outdated_note(&outdated, sluice__map(self.call->service->client), key, strlen(key), self.range))
-        text = grants_add_outdated(self.call, answer->json, &outdated, OUTDATED_BY_CORRECTION);
+        text = grants_add_outdated(self.call, answer->json, &outdated, OUTDATED_BY_WITHDRAWAL);
     advised.json = text != NULL ? text : answer->json;
     self.call->done(self.call->arg, &advised);
     bytes_free(&outdated.readers);

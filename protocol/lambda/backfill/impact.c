@@ -119,8 +119,9 @@ struct impact *impact_create(const struct map *map, uint64_t now)
     struct impact *self = calloc(1, sizeof(*self));
     for (size_t i = 0; self != NULL && i < MIN(map->lambda_count, STAGES_LAMBDAS_MAX); i++)
         if (map->lambdas[i].outputs != NULL || map->lambdas[i].watch_count > 0)
-            self->stages[self->count++] =
-                (struct impact_stage){.lambda = &map->lambdas[i], .depth = replace_depth(map, &map->lambdas[i])};
+            self->stages[self->count++] = (struct impact_stage){.lambda = &map->lambdas[i],
+                                                                .depth = replace_depth(map, &map->lambdas[i]),
+                                                                .follows = stages_follows(&map->lambdas[i])};
     if (self != NULL) {
         self->map = map;
         self->now = now;
@@ -132,7 +133,7 @@ struct impact *impact_create(const struct map *map, uint64_t now)
 bool impact_needs_backfill(const struct impact_stage *stage)
 {
     const bool is_covered = stage->followed.from <= stage->own.from && stage->followed.to >= stage->own.to;
-    return stage->own.to != 0 && !is_covered && has_results(stage->lambda);
+    return !stage->follows && stage->own.to != 0 && !is_covered && has_results(stage->lambda);
 }
 
 bool impact_may_hide_readers(const struct impact *self, const struct impact_stage *stage)
@@ -144,7 +145,7 @@ bool impact_may_hide_readers(const struct impact *self, const struct impact_stag
     assumed.outputs = assumed.permissions != NULL ? json_object_get(assumed.permissions, "write") : anywhere;
     const bool changes_final = self->is_late || stage->own.to != 0 || makes_late_results(self, stage, assumed.outputs);
     for (const struct impact_stage *each = self->stages; each < self->stages + self->count; each++)
-        if (changes_final && each != stage && stages_waits(each->lambda) && each->own.to == 0 &&
+        if (changes_final && each != stage && !each->follows && stages_waits(each->lambda) && each->own.to == 0 &&
             each->followed.to == 0 && stages_reaches(self->map, &assumed, each->lambda))
             return true;
     return false;

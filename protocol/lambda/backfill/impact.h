@@ -9,6 +9,7 @@
 struct impact_stage {
     const struct map_lambda *lambda;
     size_t depth;
+    bool follows;                    /* its results follow this change without a backfill */
     struct withdrawn_range imported; /* new old events, for which it runs by itself */
     struct withdrawn_range followed; /* outdated results that it replaces after an earlier stage's backfill */
     struct withdrawn_range own;      /* outdated results that only a backfill of its own replaces */

@@ -15,6 +15,10 @@
 #define PRECEDENCE_TIMED      4U  /* the write has an event time */
 #define PRECEDENCE_BATCH      8U  /* the origin is only that of the first of several events */
 #define PRECEDENCE_BUILDS     16U /* the results that the write's builds_since names are not newer */
+#define PRECEDENCE_MATCHED    32U /* the run has looked for its earlier results, so the shard does not */
+#define PRECEDENCE_REVISES                                                                                             \
+    64U /* with that: the write is a revision, which must not be backdated at the current value's time */
+#define PRECEDENCE_RETRACTS 128U /* with both: it is a retraction */
 
 /* In the run header of a live event's delete: it leaves a tombstone even if the key has no value, so that a backfill
  * finds a newer result there. */

@@ -227,6 +227,16 @@ bool stages_waits(const struct map_lambda *lambda)
            (lambda->canary != NULL && stages_waits(lambda->canary));
 }
 
+/* A lambda that skips events has no results for most of them. No event stands for the joins of a window. */
+bool stages_follows(const struct map_lambda *lambda)
+{
+    for (size_t i = 0; i < lambda->watch_count; i++)
+        if (map_watch_is_fan_in(lambda->watches[i].kind, lambda->watches[i].pattern))
+            return false;
+    return lambda->options.limits.network == 0 && strcmp(map_lambda_order(lambda), "latest") != 0 &&
+           (lambda->options.wait_for[0] == '\0' || !has_windows(lambda));
+}
+
 bool stages_writes(const struct map_lambda *lambda, const char *start, size_t size)
 {
     const json_t *permitted = json_object_get(lambda->permissions, "write");

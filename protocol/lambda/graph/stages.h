@@ -16,13 +16,15 @@
 #define STAGES_LAMBDAS_MAX 256U           /* of a cluster */
 #define STAGES_TIMES_MAX   ((size_t)2 * STAGES_OUTPUTS_MAX)
 #define STAGES_MAP_LAG_NS  UINT64_C(1000000000) /* a gateway has a change of the map within this time */
+/* A join waits so long for a stage that does not run. Retention waits as long. */
+#define STAGES_STOPPED_WAIT_NS UINT64_C(3600000000000)
 
 /* The members that a backup keeps, and a restore passes on in the lambda's manifest. */
 #define STAGES_LEARNED STAGES_OUTPUTS, STAGES_TIMES, STAGES_MISSED
 
-/* The change concerns the lambda "name" with this "identity". It may add STAGES_OUTPUTS and STAGES_SUSPECTS, which has
- * an event time for each other lambda's name. Or it ends the suspicion of the lambda itself, if the map still has the
- * "epoch": STAGES_HAS_MISSED says whether the lambda is marked in its place. */
+/* The change concerns the lambda "name" with this "identity". It may add STAGES_OUTPUTS, joins and STAGES_SUSPECTS,
+ * which has an event time for each other lambda's name. Or it ends the suspicion of the lambda itself, if the map still
+ * has the "epoch": STAGES_HAS_MISSED says whether the lambda is marked in its place. */
 #define STAGES_CHANGE     "lambda_outputs"
 #define STAGES_SUSPECTS   "suspects"
 #define STAGES_HAS_MISSED "has_missed"
@@ -57,6 +59,8 @@ struct json_t *outputs_before(const struct map_lambda *lambda, uint64_t time);
 size_t stages_watch_start(const struct map_watch *watch);
 /* Does the lambda or its canary wait for its inputs, as a join or with windows? */
 bool stages_waits(const struct map_lambda *lambda);
+/* Do its results follow late and corrected readings by themselves? Whether it has state is not in the map. */
+bool stages_follows(const struct map_lambda *lambda);
 /* Is the lambda known to write a key that begins with these bytes? A permission to write only there counts too. */
 bool stages_writes(const struct map_lambda *lambda, const char *start, size_t size);
 /* Are results of `writer` events of `reader`? */

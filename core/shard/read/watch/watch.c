@@ -21,6 +21,7 @@
 #include "core/versions/rules/trimmed.h"
 #include "core/versions/step.h"
 #include "protocol/lambda/call.h"
+#include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/waiting.h"
 #include "protocol/stored_type.h"
 
@@ -141,10 +142,23 @@ __attribute__((noinline)) static enum sluice_status append_result(const struct h
     return status != SLUICE_OK ? status : serve__append(body, reader->replica, version, reader->flags, with_value);
 }
 
-static bool is_silent(const struct version *version)
+static bool is_silent(const struct host__reader *reader, const struct version *version)
 {
+    const bool follows = (reader->flags & WIRE_FLAG_FOLLOWS) != 0;
     return (version_may_be_marked(version) && (version_is_restated(version) || version_is_spare(version))) ||
-           version_is_withdrawal(version);
+           (!follows && (version_is_withdrawal(version) || (!reader->is_feed && version_is_retraction(version))));
+}
+
+/* See WIRE_FLAG_FOLLOWS. */
+__attribute__((noinline)) static enum sluice_status append_change(const struct host__reader *reader,
+                                                                  const struct wire_command *command,
+                                                                  const struct version *version, struct bytes *body)
+{
+    struct version marked = *version;
+    bool is_late = false;
+    const enum sluice_status status = marks__changes_final(reader->replica, command, version, &is_late);
+    marked.flags |= is_late ? VERSION_LATE : 0;
+    return status != SLUICE_OK ? status : serve__append(body, reader->replica, &marked, reader->flags, false);
 }
 
 /* Hands one version to the sink; false when a feed is full. */
@@ -164,6 +178,8 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
     bool with_value = reader->values && version->value_size <= READER_VALUE_BYTES_MAX;
     const enum sluice_status status = (reader->flags & WIRE_FLAG_CALL_RESULTS) != 0
                                           ? append_result(reader, wire_run_of(command), version, with_value, body)
+                                      : (reader->flags & WIRE_FLAG_FOLLOWS) != 0
+                                          ? append_change(reader, command, version, body)
                                           : serve__append(body, replica, version, reader->flags, with_value);
     if (status != SLUICE_OK) {
         /* Out of memory: the client resumes from its cursor. */
@@ -243,7 +259,7 @@ static bool read_entry(struct host__reader *reader, struct entry_reader *log, st
             missed__uncounted(reader, entry->index, entry->index);
         if (status != SLUICE_OK)
             continue;
-        bool taken = is_silent(&version) || deliver(reader, command, &version, body);
+        bool taken = is_silent(reader, &version) || deliver(reader, command, &version, body);
         version_release(&version);
         if (!taken) {
             reader->late = versions_deferred(reader->replica->versions);
@@ -446,7 +462,7 @@ static bool read_indexed(struct host__reader *reader, struct entry_reader *log, 
     versions_read_as(versions, &versions_patient);
     const enum sluice_status status = replay__next(reader, log, &version, &command);
     if (status == SLUICE_OK) {
-        *full = !is_silent(&version) && !deliver(reader, command, &version, body);
+        *full = !is_silent(reader, &version) && !deliver(reader, command, &version, body);
         reader->next_operation += !*full;
         reader->blocked = reader->is_feed && *full && !versions_deferred(versions);
         version_release(&version);

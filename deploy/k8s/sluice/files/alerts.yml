@@ -258,7 +258,7 @@ groups:
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: The pool {{ $labels.pool }} gets late readings, which joins and windows may have missed.
+          summary: The pool {{ $labels.pool }} gets late readings, which the first results of joins and windows lack.
           description: >-
             `sluice doctor` names a key. Raise the pool's lateness, list the writer in the pool's sources, or raise
-            the bridge's --delay. Then recompute the results of joins and windows.
+            the bridge's --delay.

@@ -77,10 +77,12 @@ class Site:
         for stage in stages:
             wait_status(self.cluster, f"{self.name}-{stage}", lambda now: now.get("outputs") and now["queued"] == 0)
 
-    def check(self, raw: dict[int, int], people: dict[int, int]) -> None:
+    def check(self, raw: dict[int, int], people: dict[int, int], *, follows: bool = False) -> None:
         pairs = {second: count + 2 * raw.get(max((each for each in raw if each <= second), default=-1), 0) for second, count in people.items()}
         totals = {start: sum(value for second, value in pairs.items() if second // 10 * 10 == start) for start in {each // 10 * 10 for each in pairs}}
         expected = {"weights/scale": {second: 2 * value for second, value in raw.items()}, "people/gate": people, "pairs/gate": pairs, "totals/gate": totals}
+        if follows:
+            self.cluster.wait_for(lambda: all(self.read(key) == sorted(values.items()) for key, values in expected.items()), PATIENCE_S, "results do not follow")
         for key, values in expected.items():
             assert self.read(key) == sorted(values.items()), key
             assert self.client.get(f"{self.name}/{key}").decode() == values[max(values)], key
@@ -125,11 +127,10 @@ def test_a_join_is_refused_while_a_disabled_stage_owes_it_results(site: Site) ->
     frames = {n: n for n in (1, 5, 9)}
     pipeline(site, {0: 100}, frames)
     site.cluster.cli("lambda", "disable", f"{site.name}-calibrate")
-    advised = site.load("raw/scale", {4: 400}, backfill=True).outdated
+    site.load("raw/scale", {4: 400}, backfill=True)
     assert f"earlier stage {site.name}-calibrate is disabled" in site.set("pair", "--from", "0", "--replace", code=1).stderr
     site.cluster.cli("lambda", "enable", f"{site.name}-calibrate")
-    site.client.recompute(advised)
-    site.check({0: 100, 4: 400}, frames)
+    site.check({0: 100, 4: 400}, frames, follows=True)
 
 
 @pytest.mark.parametrize("timed", [True, False])
@@ -171,7 +172,7 @@ def test_it_supersedes_the_range_also_where_the_new_run_writes_nothing(site: Sit
 
     site.set("detect", "--from", "0", "--replace", factor=100, every=3)
     assert (site.read("people/gate"), site.client.get(key).decode()) == ([(3, 300), (4, 100), (6, 600)], 600)
-    assert "two results" in site.set("detect", "--from", "0", "--to", "now").stderr
+    assert "--replace" in site.set("detect", "--from", "0", "--to", "now").stderr
 
 
 @pytest.mark.deep
@@ -229,7 +230,7 @@ def test_a_refusal_names_a_start_that_works_for_windows(site: Site) -> None:
 def test_the_advice_for_a_join_stays_within_a_short_retention(site: Site) -> None:
     pool(site.cluster, f"{site.name}/weights", lateness="1h", sources=[site.name])
     pool(site.cluster, f"{site.name}/people", retention={"age": "5s"})
-    site.install("pair", "--wait-for", f"{site.name}/weights/")
+    site.install("pair", "--wait-for", f"{site.name}/weights/", "--network")
 
     def pass_by() -> int:
         at: int = site.client.put(f"{site.name}/weights/scale", 10).object_time_ns
@@ -310,16 +311,14 @@ def detect(event, context):
         cluster.wait_for(lambda: site.client.get("farm/people/gate").decode() == 2000, PATIENCE_S, "a new event does not get the new model")
 
 
-def test_the_advised_commands_bring_a_pipeline_up_to_date(site: Site) -> None:
+def test_only_a_withdrawal_needs_a_command_to_bring_a_pipeline_up_to_date(site: Site) -> None:
     raw, frames = {n: 100 * n for n in range(0, 40, 4)}, {n: n for n in range(1, 40, 3)}
     pipeline(site, raw, frames)
     site.check(raw, frames)
 
     raw[8] = 5
-    outdated = site.load("raw/scale", {8: 5}, backfill=True, replace=True).outdated
-    assert [(each.name, each.later_stages) for each in outdated] == [(f"{site.name}-calibrate", ()), (f"{site.name}-pair", (f"{site.name}-total",))]
-    site.client.recompute(outdated)
-    site.check(raw, frames)
+    assert not site.load("raw/scale", {8: 5}, backfill=True, replace=True).outdated
+    site.check(raw, frames, follows=True)
 
     done = site.cluster.cli("withdraw", f"{site.name}/cams/gate", "--from", PAST + 19 * SECOND, "--to", PAST + 29 * SECOND, "--backfill")
     assert [each[2] for each in commands(done.stderr)] == [f"{site.name}-detect"]
@@ -329,14 +328,15 @@ def test_the_advised_commands_bring_a_pipeline_up_to_date(site: Site) -> None:
 
     (site.folder / "old.csv").write_text(f"time,kg\n{PAST + 13 * SECOND},7\n")
     done = site.cluster.cli("import", site.folder / "old.csv", "--key", f"{site.name}/raw/scale", "--time-column", "time", "--value-column", "kg", "--backfill")
-    assert [each[2] for each in commands(done.stderr)] == [f"{site.name}-pair"]
-    site.cluster.cli(*commands(done.stderr)[0])
+    assert not commands(done.stderr)
     raw[13] = 7
-    site.check(raw, frames)
+    site.check(raw, frames, follows=True)
 
     assert not commands(site.set("detect", "--from", "0", "--replace", every=2, factor=3).stderr)
-    site.check(raw, {second: 3 * value for second, value in frames.items() if value % 2 == 0})
-    assert [each[2] for each in commands(site.set("calibrate", "--from", "0", "--replace").stderr)] == [f"{site.name}-pair"]
+    people = {second: 3 * value for second, value in frames.items() if value % 2 == 0}
+    site.check(raw, people)
+    assert not commands(site.set("calibrate", "--from", "0", "--replace").stderr)
+    site.check(raw, people, follows=True)
     assert [status(site.cluster, f"{site.name}-{stage}")["refused"] for stage in SOURCES] == [0] * 4
 
 
@@ -470,4 +470,4 @@ def test_a_restore_starts_it_again_and_restored_versions_can_be_replaced(tmp_pat
         people = {second: 3 * value for second, value in frames.items()}
         site.check(raw, people)
         site.client.recompute(site.client.withdraw("back/raw/scale", PAST + 10 * SECOND, PAST + 20 * SECOND, backfill=True).outdated)
-        site.check({second: value for second, value in raw.items() if not 10 <= second <= 20}, people)
+        site.check({second: value for second, value in raw.items() if not 10 <= second <= 20}, people, follows=True)

@@ -6,9 +6,21 @@ from delivery_kit import wait_status
 from lambda_upload import lambda_status
 from reads_kit import put
 from waiting import wait_for
-from watermarks_kit import S
+from watermarks_kit import Farm, S
 
 import sluice
+
+NETWORK = ("--lambda-caps", "network=yes")
+
+
+class MarkedFarm(Farm):
+    """Its joins and windows have `network`, so they do not follow their inputs."""
+
+    def join(self):
+        return super().join(network=True)
+
+    def window(self, over, into):
+        return super().window(over, into, network=True)
 
 
 def load(farm, rows):

@@ -7,10 +7,10 @@ import pytest
 from delivery_kit import pool, wait_idle, wait_status
 from harness import Cluster, Empty
 from lambda_upload import lambda_status
-from marks_kit import follow_marks, load, past_frames, readings
+from marks_kit import NETWORK, MarkedFarm, follow_marks, load, past_frames, readings
 from slow_disk import slow_disk
 from waiting import wait_for
-from watermarks_kit import STAGE, Farm, S
+from watermarks_kit import STAGE, S
 
 import sluice
 
@@ -41,7 +41,7 @@ def wait_active(store, name):
 
 def import_behind_live_results(store, tmp_path):
     """The stage gets all its outputs after the import, and has not handled the import's rows."""
-    farm = Farm(store, tmp_path, raw=SHORT, weights=SHORT)
+    farm = MarkedFarm(store, tmp_path, raw=SHORT, weights=SHORT)
     join, times = past_frames(farm)
     farm.gate.touch()
     stage = each_key(farm)
@@ -56,7 +56,7 @@ def import_behind_live_results(store, tmp_path):
 
 @pytest.mark.parametrize("nodes, sync_ms", [(1, 0), pytest.param(3, 20, marks=pytest.mark.long)])
 def test_a_restart_during_the_backlog_of_an_import(tmp_path, nodes, sync_ms):
-    store = Cluster(nodes=nodes)
+    store = Cluster(nodes=nodes, sluiced_options=NETWORK)
     slow_disk(store, ms=sync_ms)
     with store:
         farm, join = import_behind_live_results(store, tmp_path)
@@ -71,18 +71,18 @@ def test_a_restart_during_the_backlog_of_an_import(tmp_path, nodes, sync_ms):
 
 
 def test_a_restore_during_the_backlog_of_an_import(tmp_path):
-    with Cluster(nodes=1) as store:
+    with Cluster(nodes=1, sluiced_options=NETWORK) as store:
         farm, join = import_behind_live_results(store, tmp_path)
         store.cli("backup", "--history", tmp_path / "all.sluice")
     farm.gate.unlink()
-    with Empty(nodes=1) as other:
+    with Empty(nodes=1, sluiced_options=NETWORK) as other:
         other.cli("restore", tmp_path / "all.sluice")
         assert follow_marks(other, join, 1) == {join}
 
 
 def test_an_import_that_merges_the_outputs_leaves_the_advised_join_unmarked(tmp_path):
-    with Cluster(nodes=1) as store:
-        farm = Farm(store, tmp_path, raw=SHORT, weights=SHORT)
+    with Cluster(nodes=1, sluiced_options=NETWORK) as store:
+        farm = MarkedFarm(store, tmp_path, raw=SHORT, weights=SHORT)
         join, times = past_frames(farm)
         stage = each_key(farm)
         farm.client.put(f"{farm.name}/raw/spare", b"0")
@@ -127,8 +127,8 @@ def miss_a_parked_event(farm):
 @pytest.mark.long_variants("miss_an_import", "miss_a_parked_event")
 def test_a_crash_while_the_cluster_map_cannot_change(tmp_path, miss):
     """The farm's only shard has one replica, so its node could commit the results without the other nodes."""
-    with Cluster(nodes=3) as store:
-        farm = Farm(store, tmp_path)
+    with Cluster(nodes=3, sluiced_options=NETWORK) as store:
+        farm = MarkedFarm(store, tmp_path)
         pool(store, farm.name, replicas=1, **SHORT)
         farm.gate.touch()
         join = farm.join()

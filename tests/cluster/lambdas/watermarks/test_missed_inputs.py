@@ -1,4 +1,4 @@
-"""A join or window that ran without a stage's result is marked, until the advised command has recomputed it."""
+"""A join or window that ran without a stage's result and cannot follow is marked, until a command has recomputed it."""
 
 import shlex
 
@@ -7,14 +7,15 @@ import sluice
 from delivery_kit import wait_idle, wait_status
 from harness import Cluster, Empty
 from lambda_upload import lambda_status
-from watermarks_kit import STAGE, Farm
+from marks_kit import NETWORK, MarkedFarm
+from watermarks_kit import STAGE
 
 SHORT = {"lateness": "300ms"}
 
 
 @pytest.fixture
 def store():
-    with Cluster(nodes=1) as cluster:
+    with Cluster(nodes=1, sluiced_options=NETWORK) as cluster:
         yield cluster
 
 
@@ -33,7 +34,7 @@ def findings(store):
 
 
 def miss_the_first_result(store, tmp_path):
-    farm = Farm(store, tmp_path, weights=SHORT)
+    farm = MarkedFarm(store, tmp_path, weights=SHORT)
     join = farm.join()
     farm.cow(1, scale="weights/scale")
     farm.expect([1])
@@ -63,7 +64,7 @@ def test_a_restore_keeps_the_mark(store, tmp_path, backup_kind):
     farm, join = miss_the_first_result(store, tmp_path)
     commands = advice(store, join)
     store.cli("backup", *backup_kind, tmp_path / "all.sluice")
-    with Empty(nodes=1) as other:
+    with Empty(nodes=1, sluiced_options=NETWORK) as other:
         other.cli("restore", tmp_path / "all.sluice")
         assert advice(other, join) == commands
         follow(other, commands)
@@ -73,7 +74,7 @@ def test_a_restore_keeps_the_mark(store, tmp_path, backup_kind):
 @pytest.mark.deep
 @pytest.mark.parametrize("lateness, filled", [("300ms", False), ("3s", True)], ids=["awaited", "in-time"])
 def test_a_first_result_that_the_join_has_seen_marks_nothing(store, tmp_path, lateness, filled):
-    farm = Farm(store, tmp_path, weights={"lateness": lateness})
+    farm = MarkedFarm(store, tmp_path, weights={"lateness": lateness})
     if filled:
         farm.write("weights/scale", 0, farm.now())
     else:
@@ -92,7 +93,7 @@ def test_a_first_result_that_the_join_has_seen_marks_nothing(store, tmp_path, la
 
 @pytest.mark.deep
 def test_a_replay_names_the_joins_and_windows_that_went_on(store, tmp_path):
-    farm = Farm(store, tmp_path, weights=SHORT)
+    farm = MarkedFarm(store, tmp_path, weights=SHORT)
     settings = {"from": f"{farm.name}/raw/scale", "into": f"{farm.name}/weights/scale", "gate": ""}
     stage = farm.install("calibrate", STAGE.replace("    while", "    assert bytes(event.value) != b'2'\n    while"), settings)
     join, window = farm.join(), farm.window("weights/scale", "sums/scale")

@@ -12,7 +12,7 @@ from delivery_kit import pool, wait_idle, wait_status
 from harness import Cluster
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda
-from marks_kit import follow_marks, load, past_frames
+from marks_kit import NETWORK, MarkedFarm, follow_marks, load, past_frames
 from sluice_cli import start_cli
 from watermarks_kit import Farm, S
 
@@ -34,7 +34,7 @@ def scale(event, context):
 
 @pytest.fixture
 def cluster(disk: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    small = Cluster(nodes=1, sluiced_options=("--segment-bytes", "2M"), directory=tmp_path_factory.mktemp("logs"))
+    small = Cluster(nodes=1, sluiced_options=("--segment-bytes", "2M", *NETWORK), directory=tmp_path_factory.mktemp("logs"))
     (disk / "data").mkdir()
     (small.directory / "node1").symlink_to(disk / "data")
     with small:
@@ -69,7 +69,7 @@ def test_a_join_and_a_window_that_become_final_meanwhile(cluster: Cluster, disk:
 
 
 def test_the_first_results_of_an_import_mark_the_join_meanwhile(cluster: Cluster, disk: Path) -> None:
-    farm = Farm(cluster, cluster.directory, raw={"lateness": "300ms"}, weights={"lateness": "300ms"})
+    farm = MarkedFarm(cluster, cluster.directory, raw={"lateness": "300ms"}, weights={"lateness": "300ms"})
     join, times = past_frames(farm)
     farm.gate.touch()
     farm.stage()

@@ -1,4 +1,4 @@
-"""A mirror passes progress on to its target's joins and windows, and says which of their results it has outdated."""
+"""A mirror passes progress on to its target's joins and windows, whose results follow what it copies."""
 
 import re
 import shlex
@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from delivery_kit import pool, wait_status
 from lambda_kit import PATIENCE_S
-from marks_kit import follow_marks, past_frames
+from marks_kit import past_frames
 from mirror_sites import Mirror, Site
 from waiting import wait_for
 from watermarks_kit import Farm, S
@@ -52,6 +52,9 @@ class Barn:
     def totals(self) -> list[int]:
         key = f"{self.farm.name}/totals/scale"
         return [each.decode() for each in sluice.Client(self.target.url).history(key, clock="event", values=True)]
+
+    def expect(self, cow: int, weight: int | None, totals: list[int]) -> None:
+        wait_for(lambda: (self.farm.pair(cow)["weight"], self.totals()) == (weight, totals), PATIENCE_S, f"{weight} does not arrive")
 
     def warnings(self) -> list[str]:
         return [line for line in self.target.gateway.log.read_text().splitlines() if f"mirror {self.mirror.name}" in line and "outdates" in line]
@@ -95,7 +98,7 @@ def test_a_broken_link_holds_joins_and_windows_back(sites: tuple[Site, Site], tm
         assert not barn.warnings()
 
 
-def test_the_advised_commands_bring_the_target_up_to_date(sites: tuple[Site, Site], tmp_path: Path) -> None:
+def test_the_target_follows_corrections_and_names_the_command_for_a_withdrawal(sites: tuple[Site, Site], tmp_path: Path) -> None:
     barn = Barn(sites, tmp_path, "to", **SOURCED)
     with barn.mirror:
         first = barn.cow(1)
@@ -105,27 +108,25 @@ def test_the_advised_commands_bring_the_target_up_to_date(sites: tuple[Site, Sit
             wait_status(barn.target, name, lambda now: now.get("outputs"))
 
         barn.client.put_many([(barn.key, 5, first)], replace=True, backfill=True)
-        barn.recompute([barn.join, barn.window])
-        assert (barn.farm.pair(1)["weight"], barn.totals()) == (5, [5])
+        barn.expect(1, 5, [5])
 
         barn.client.withdraw(barn.key, first, first, backfill=True)
-        barn.recompute([barn.join, barn.window])
-        assert (barn.farm.pair(1)["weight"], barn.totals()) == (None, [])
+        barn.recompute([barn.window])
+        barn.expect(1, None, [])
 
         barn.client.put_many([(barn.key, 7, first - S)], backfill=True)
-        barn.recompute([barn.join, barn.window])
-        assert (barn.farm.pair(1)["weight"], barn.totals()) == (7, [7])
+        barn.expect(1, 7, [7])
 
         for weight in range(10, 15):
             barn.client.put_many([(barn.key, weight, first - S)], replace=True, backfill=True)
-            barn.mirror.catch_up()
-        assert len(barn.warnings()) == 4 * 2
+        barn.expect(1, 14, [14])
+        assert len(barn.warnings()) == 1
 
 
 @pytest.mark.long
-def test_a_mirrored_import_marks_the_join_behind_a_new_stage(sites: tuple[Site, Site], tmp_path: Path) -> None:
+def test_a_mirrored_import_reaches_the_join_behind_a_new_stage(sites: tuple[Site, Site], tmp_path: Path) -> None:
     farm = Farm(sites[1], tmp_path, raw={"lateness": "300ms", "sources": ["mirror:{name}/raw"]}, weights={"lateness": "300ms"})
-    join, times = past_frames(farm)
+    _, times = past_frames(farm)
     mirror = Mirror(f"{farm.name}-edge", *sites, "to")
     mirror.into = f"{farm.name}/raw/"
     pool(sites[0], mirror.name, lateness="300ms")
@@ -135,12 +136,11 @@ def test_a_mirrored_import_marks_the_join_behind_a_new_stage(sites: tuple[Site, 
         rows = [(f"{mirror.name}/scale", cow, at) for cow, at in enumerate(times, 1)]
         sluice.Client(sites[0].url).put_many(rows, backfill=True)
         mirror.catch_up()
-        assert follow_marks(sites[1], join, 1) == {join}
-        farm.expect([1, 2])
+        farm.follow([1, 2])
 
 
 @pytest.mark.long
-def test_readings_that_an_outage_delays_beyond_the_lateness_count_after_a_recomputation(sites: tuple[Site, Site], tmp_path: Path) -> None:
+def test_readings_that_an_outage_delays_beyond_the_lateness_count(sites: tuple[Site, Site], tmp_path: Path) -> None:
     barn = Barn(sites, tmp_path, "to", **SOURCED | {"lateness": "1s"})
     with barn.mirror:
         barn.report(barn.cow(1) + S // 10)
@@ -150,8 +150,7 @@ def test_readings_that_an_outage_delays_beyond_the_lateness_count_after_a_recomp
             assert barn.farm.pair(2)["weight"] == 1
             with pytest.warns(sluice.InputWarning):
                 assert barn.client.put(barn.key, 9, event_time=time.time_ns() - 2 * 3600 * S).late
-        barn.recompute([barn.join, barn.window])
-        assert (barn.farm.pair(2)["weight"], barn.totals()) == (2, [9, 1, 2])
+        barn.expect(2, 2, [9, 1, 2])
 
 
 @pytest.mark.long

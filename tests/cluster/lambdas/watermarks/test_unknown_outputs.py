@@ -8,8 +8,8 @@ from delivery_kit import wait_idle, wait_status
 from grpc_stubs import Client, pb
 from harness import Cluster
 from lambda_upload import lambda_status
-from marks_kit import follow_marks, load, past_frames, readings
-from watermarks_kit import S, Farm
+from marks_kit import NETWORK, MarkedFarm, follow_marks, load, past_frames, readings
+from watermarks_kit import S
 
 SHORT = {"lateness": "300ms"}
 SINK = """
@@ -23,14 +23,14 @@ def notify(event, context):
 
 @pytest.fixture(scope="module")
 def store():
-    with Cluster(nodes=1) as cluster:
+    with Cluster(nodes=1, sluiced_options=NETWORK) as cluster:
         yield cluster
 
 
 @pytest.fixture
 def farm(store, tmp_path):
     """Each test has the cluster's lambdas to itself."""
-    yield lambda **pools: Farm(store, tmp_path, **pools)
+    yield lambda **pools: MarkedFarm(store, tmp_path, **pools)
     client = sluice.Client(store.url)
     for each in client.request("GET", "/v1/lambdas")["lambdas"]:
         client.delete_lambda(each["name"], force=True)

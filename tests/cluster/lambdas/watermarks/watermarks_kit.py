@@ -75,8 +75,8 @@ class Farm:
     def join(self, out="pairs", fails=False, **options):
         return self.install(out, JOIN, {"name": self.name, "out": out, "fails": fails}, wait_for=f"{self.name}/weights/", **options)
 
-    def window(self, over, into):
-        return self.install("total", WINDOW, {"over": f"{self.name}/{over}", "into": f"{self.name}/{into}"})
+    def window(self, over, into, **options):
+        return self.install("total", WINDOW, {"over": f"{self.name}/{over}", "into": f"{self.name}/{into}"}, **options)
 
     def now(self):
         """Just after an election, commit timestamps lead the clock."""
@@ -103,6 +103,10 @@ class Farm:
 
     def expect(self, cows, out="pairs"):
         assert [self.pair(cow, out) for cow in cows] == [{"weight": cow, "final": True} for cow in cows]
+
+    def follow(self, cows):
+        self.cluster.wait_for(lambda: [self.pair(cow)["weight"] for cow in cows] == cows, 60, "the join does not follow")
+        self.expect(cows)
 
     def run_locally(self, cow):
         """The pairs that `sluice lambda run` gives for the cow's frame, and when it repeats the cow's result."""

@@ -111,7 +111,6 @@ def test_a_result_has_its_event_s_time_unless_the_handler_gives_another(cluster,
     times = [PAST + 3 * SECOND, PAST + SECOND, PAST + 2 * SECOND]
     for each in times:
         client.put(f"{name}/in", 1, event_time=each)
-    client.put(f"{name}/in", 1)
-    *timed, untimed = results(client, f"{name}/same", 4)
-    assert [each.object_time_ns for each in timed] == times and untimed.object_time_ns == untimed.time_ns
+    untimed = client.put(f"{name}/in", 1)
+    assert [each.object_time_ns for each in results(client, f"{name}/same", 4)] == [*times, untimed.time_ns]
     assert [each.object_time_ns for each in results(client, f"{name}/log", 4)][:3] == [each + 5 for each in times]

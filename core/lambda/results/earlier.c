@@ -1,0 +1,281 @@
+#include <jansson.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/lambda/results/earlier__.h"
+#include "protocol/event_time/corrections.h"
+#include "protocol/lambda/author.h"
+#include "protocol/lambda/graph/stages.h"
+#include "protocol/stored_type.h"
+
+/* The versions of one key in a span of event times. */
+struct versions_page {
+    struct bytes reply;
+    struct bytes items; /* struct authored, which borrow from the reply */
+};
+
+static void page_free(struct versions_page *self)
+{
+    bytes_free(&self->reply);
+    bytes_free(&self->items);
+}
+
+static struct lambda_call call_of(const struct sluice_context *context)
+{
+    return (struct lambda_call){.lambda = context->call.lambda, .deadline_ns = context->call.deadline_ns};
+}
+
+static enum sluice_status page_read(const struct earlier *self, const char *key, uint64_t from, uint64_t to,
+                                    struct versions_page *out)
+{
+    struct lambda_host *host = self->context->host;
+    const struct lambda_call call = call_of(self->context);
+    if (!lambda__env_enter(host))
+        return SLUICE_CLOSED;
+    enum sluice_status status = host->options.env.authors(host->options.env.arg, &call, key, from, to, &out->reply);
+    lambda__env_leave(host);
+    struct authored each;
+    for (size_t at = 0; status == SLUICE_OK && authors_next(out->reply.data, out->reply.size, &at, &each) == 1;)
+        status = bytes_append(&out->items, &each, sizeof(each));
+    return status == SLUICE_TRIGGER_POOL ? SLUICE_OK : status;
+}
+
+static struct stored_type type_of(const struct authored *version)
+{
+    return stored_type_read(version->view.content_type, version->view.record->content_type_size);
+}
+
+/* --- The events --- */
+
+static bool copies(const struct authored *copy, const struct authored *original)
+{
+    return (copy->author->flags & WIRE_AUTHOR_COPY) != 0 && copy->author->sequence == original->view.record->version;
+}
+
+static bool supersedes(const struct authored *later, const struct authored *earlier)
+{
+    const struct stored_type own = type_of(later), other = type_of(earlier);
+    const uint64_t target = labels_target(own.labels, own.labels_size);
+    return target != 0 ? labels_are_of_target(other.labels, other.labels_size, earlier->view.record->time, target)
+                       : labels_have(own.labels, own.labels_size, REPLACES_LABEL);
+}
+
+static enum sluice_status add_event(struct earlier *self, const struct authored *version)
+{
+    const struct wire_record *record = version->view.record;
+    const struct earlier_event event = {record->shard, record->epoch, run_event(record->revision, record->operation),
+                                        version->author->origin.id};
+    return bytes_append(&self->events, &event, sizeof(event));
+}
+
+/* A reinstatement is an event too, and stands for the version that it copies. */
+static enum sluice_status trace_from(struct earlier *self, const struct authored *all, size_t count, size_t own)
+{
+    bool *belongs = calloc(count, sizeof(*belongs));
+    enum sluice_status status = belongs != nullptr ? add_event(self, &all[own]) : SLUICE_MEMORY;
+    if (status == SLUICE_OK)
+        belongs[own] = true;
+    for (size_t later = own; status == SLUICE_OK && later > 0; later--)
+        for (size_t i = 0; belongs[later] && i < later; i++)
+            belongs[i] |= copies(&all[later], &all[i]) || supersedes(&all[later], &all[i]);
+    for (size_t i = 0; status == SLUICE_OK && i < count; i++) {
+        for (size_t original = 0; (all[i].author->flags & WIRE_AUTHOR_COPY) != 0 && original < i; original++)
+            belongs[i] |= belongs[original] && copies(&all[i], &all[original]);
+        if (belongs[i] && i != own)
+            status = add_event(self, &all[i]);
+    }
+    free(belongs);
+    return status;
+}
+
+enum sluice_status earlier__trace(struct earlier *self, uint64_t version)
+{
+    struct versions_page page = {};
+    enum sluice_status status = page_read(self, self->key, self->from, self->from, &page);
+    const struct authored *all = (const void *)page.items.data;
+    const size_t count = page.items.size / sizeof(*all);
+    for (size_t i = 0; status == SLUICE_OK && i < count; i++) {
+        if (all[i].view.record->version != version)
+            continue;
+        self->is_superseded = (all[i].author->flags & WIRE_AUTHOR_HIDDEN) != 0;
+        status = trace_from(self, all, count, i);
+    }
+    page_free(&page);
+    return status;
+}
+
+/* --- Their results --- */
+
+static bool equals(const char *text, size_t size, const char *string)
+{
+    return size == strlen(string) && memcmp(text, string, size) == 0;
+}
+
+/* `head` is NULL if only the run's origin is known. */
+static bool is_of_event(const struct earlier *self, const struct wire_author *author, const struct evidence_head *head)
+{
+    const struct earlier_event *events = (const void *)self->events.data;
+    const bool names_event = head != nullptr && (head->flags & EVIDENCE_MEMBER) != 0;
+    const bool by_origin = head == nullptr || (!names_event && (head->flags & EVIDENCE_REPLAY) != 0);
+    const uint64_t number = names_event ? head->event : run_sequence_event(author->sequence);
+    for (const struct earlier_event *each = events; each < events + self->events.size / sizeof(*each); each++)
+        if (by_origin ? each->origin == author->origin.id
+                      : each->shard == head->shard && each->epoch == head->epoch && each->number == number)
+            return true;
+    return false;
+}
+
+static bool is_own(const struct earlier *self, const struct authored *version)
+{
+    const struct lambda *lambda = self->context->lambda;
+    struct evidence_reader reader;
+    struct evidence_head head;
+    struct evidence_item subject;
+    if (version->evidence == nullptr || !evidence_open(&reader, version->evidence, &head) ||
+        (!equals(head.name, head.name_size, lambda->slot->name) &&
+         !equals(head.name, head.name_size, lambda->first_name)))
+        return false;
+    if (self->window == nullptr)
+        return (head.flags & (EVIDENCE_TIMER | EVIDENCE_TRIGGER | EVIDENCE_BATCH)) == 0 &&
+               is_of_event(self, version->author, &head);
+    return (head.flags & EVIDENCE_TIMER) != 0 && head.window_start == self->from &&
+           equals(head.timer, head.timer_size, self->window) && evidence_next(&reader, &subject) == 1 &&
+           subject.kind == EVIDENCE_SUBJECT && equals(subject.key, subject.key_size, self->key);
+}
+
+static bool counts(const struct authored *version)
+{
+    return (version->author->flags & (WIRE_AUTHOR_HIDDEN | WIRE_AUTHOR_PATCH)) == 0 &&
+           (version->view.record->flags & WIRE_RECORD_TOMBSTONE) == 0;
+}
+
+/* A copy of versions names no writers, and releases before 0.6.0 stored no evidence. */
+static bool may_be_own(const struct earlier *self, const struct authored *version)
+{
+    if ((version->view.record->flags & WIRE_RECORD_RESTORED) != 0)
+        return self->takes_restored;
+    return version->evidence == nullptr && (version->author->flags & WIRE_AUTHOR_RUN) != 0 &&
+           is_of_event(self, version->author, nullptr);
+}
+
+static enum sluice_status add_result(struct earlier *self, const char *key, const struct authored *version)
+{
+    struct lambda__arena *arena = &self->context->arena;
+    const struct wire_record *record = version->view.record;
+    struct earlier_result **link = &self->results;
+    for (; *link != nullptr; link = &(*link)->next)
+        if ((*link)->version == record->version && strcmp((*link)->key, key) == 0)
+            return SLUICE_OK;
+    struct earlier_result *result = lambda__arena_take(arena, sizeof(*result));
+    const char *evidence = lambda__arena_text(arena, (const char *)version->evidence, evidence_size(version->evidence));
+    if (result == nullptr || evidence == nullptr)
+        return SLUICE_MEMORY;
+    *result = (struct earlier_result){
+        .key = lambda__arena_text(arena, key, strlen(key)),
+        .evidence = version->evidence != nullptr ? (const uint8_t *)evidence : nullptr,
+        .type = lambda__arena_text(arena, version->view.content_type, record->content_type_size),
+        .type_size = record->content_type_size,
+        .version = record->version,
+        .time = record->time,
+        .event_time = record->object_time,
+        .size = record->value_size,
+        .is_sole = (version->author->flags & WIRE_AUTHOR_SOLE) != 0};
+    if (result->key == nullptr || result->type == nullptr)
+        return SLUICE_MEMORY;
+    *link = result;
+    return SLUICE_OK;
+}
+
+/* `is_written`: the new run writes the key at that one event time. */
+static enum sluice_status search(struct earlier *self, const char *key, uint64_t from, uint64_t to, bool is_written)
+{
+    struct versions_page page = {};
+    enum sluice_status status = page_read(self, key, from, to, &page);
+    const struct authored *all = (const void *)page.items.data, *last = nullptr;
+    size_t readings = 0;
+    for (size_t i = 0; status == SLUICE_OK && i < page.items.size / sizeof(*all); i++) {
+        if (!counts(&all[i]))
+            continue;
+        last = &all[i];
+        readings++;
+        if (is_own(self, last))
+            status = add_result(self, key, last);
+    }
+    if (status == SLUICE_OK && is_written && readings == 1 && may_be_own(self, last))
+        status = add_result(self, key, last);
+    page_free(&page);
+    return status;
+}
+
+enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time)
+{
+    return search(self, key, time, time, true);
+}
+
+/* --- The outputs --- */
+
+struct candidates {
+    uint64_t from;
+    struct bytes keys; /* each with its NUL */
+    enum sluice_status status;
+};
+
+static bool add_candidate(void *arg, const struct lambda_object *object)
+{
+    struct candidates *self = arg;
+    if (object->object_time >= self->from)
+        self->status = bytes_append(&self->keys, object->key, object->key_size + 1);
+    return self->status == SLUICE_OK;
+}
+
+/* With `time` 0, by their current values. */
+static enum sluice_status list_candidates(const struct earlier *self, const char *prefix, uint64_t time,
+                                          struct candidates *out)
+{
+    struct lambda_host *host = self->context->host;
+    const struct lambda_call call = call_of(self->context);
+    const struct lambda_query query = {
+        .kind = LAMBDA_QUERY_AT, .key = prefix, .prefix = true, .time = time, .by_object_time = time != 0};
+    struct lambda_position position = {};
+    enum sluice_status status;
+    if (!lambda__env_enter(host))
+        return SLUICE_CLOSED;
+    do
+        status = host->options.env.query(host->options.env.arg, &call, &query, &position, add_candidate, out);
+    while (status == SLUICE_OK && position.cursor[0] != '\0');
+    lambda__env_leave(host);
+    return status == SLUICE_TRIGGER_POOL ? SLUICE_OK : status != SLUICE_OK ? status : out->status;
+}
+
+/* The map may not have this node's yet. */
+static enum sluice_status outputs_of(const struct sluice_context *context, json_t **out)
+{
+    const struct lambda__outputs *known = &context->lambda->slot->outputs;
+    pthread_mutex_lock(&context->host->lock);
+    *out = json_deep_copy(known->listed);
+    bool good = *out != nullptr || known->listed == nullptr;
+    for (size_t i = 0; good && i < json_array_size(known->written); i++) {
+        const json_t *each = json_array_get(known->written, i);
+        good = outputs_add(out, json_string_value(each), json_string_length(each));
+    }
+    pthread_mutex_unlock(&context->host->lock);
+    return good ? SLUICE_OK : SLUICE_MEMORY;
+}
+
+enum sluice_status earlier__search_outputs(struct earlier *self)
+{
+    json_auto_t *outputs = nullptr;
+    struct candidates found = {.from = self->from};
+    enum sluice_status status = outputs_of(self->context, &outputs);
+    for (size_t i = 0; status == SLUICE_OK && i < json_array_size(outputs); i++) {
+        const char *prefix = json_string_value(json_array_get(outputs, i));
+        status = list_candidates(self, prefix, self->to, &found);
+        if (status == SLUICE_GONE || status == SLUICE_EPOCH_LOST) /* for one of its keys, which may be another */
+            status = list_candidates(self, prefix, 0, &found);
+    }
+    const char *keys = (const char *)found.keys.data;
+    for (size_t at = 0; status == SLUICE_OK && at < found.keys.size; at += strlen(keys + at) + 1)
+        status = search(self, keys + at, self->from, self->to, false);
+    bytes_free(&found.keys);
+    return status;
+}

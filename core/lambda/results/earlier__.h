@@ -1,0 +1,45 @@
+/* Finds the results that a lambda has already stored for an event or a window. The log entry of each result names its
+ * run, so this needs no index of its own; see docs/design/results.md. These functions block. */
+#ifndef LAMBDA_EARLIER_INTERNAL_H
+#define LAMBDA_EARLIER_INTERNAL_H
+
+#include "core/lambda/run/run__.h"
+
+/* Where an event is in the store. */
+struct earlier_event {
+    uint64_t shard, epoch, number;
+    uint64_t origin; /* the ID of its origin */
+};
+
+struct earlier_result {
+    struct earlier_result *next;
+    const char *key;
+    const uint8_t *evidence; /* NULL: it has none */
+    const char *type;        /* as stored */
+    size_t type_size;
+    uint64_t version, time, event_time, size;
+    bool is_sole;  /* its run has written nothing else */
+    bool is_taken; /* the caller's: a new result takes its place */
+};
+
+/* What it finds is in the context's arena. Set the first members, and leave the others zero. */
+struct earlier {
+    struct sluice_context *context;
+    const char *key;     /* of the event or the window */
+    const char *window;  /* its registration; NULL: it is an event */
+    uint64_t from, to;   /* the event's time, or the times of the window with its end */
+    bool takes_restored; /* a version that does not name its writer counts, if it is alone at its event time */
+
+    struct bytes events; /* struct earlier_event: first the event, then those whose place it has taken */
+    bool is_superseded;  /* the event no longer counts */
+    struct earlier_result *results;
+};
+
+/* Fills `events` for a version of the key. It stays empty if retention has removed that. */
+[[nodiscard]] enum sluice_status earlier__trace(struct earlier *self, uint64_t version);
+/* Adds the results at a key and an event time that the new run writes. */
+[[nodiscard]] enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time);
+/* Adds those from `from` to `to`, at any key below the lambda's outputs. */
+[[nodiscard]] enum sluice_status earlier__search_outputs(struct earlier *self);
+
+#endif

@@ -1,0 +1,105 @@
+#include <jansson.h>
+#include <semaphore.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/lambda/results/joined__.h"
+#include "protocol/lambda/graph/joins.h"
+#include "protocol/lambda/graph/stages.h"
+
+/* A read further ahead asks for the latest reading, whatever its time. */
+constexpr uint64_t AHEAD_MAX_NS = 600 * NS_PER_S;
+
+/* A new reference to the keys that a repeat reads anew. NULL: the event is none. */
+static json_t *requested_keys(const struct lambda__event *event)
+{
+    json_auto_t *record = event->replays ? lambda__record_read(event->value, event->value_size) : nullptr;
+    json_t *keys = json_object_get(record, JOINS_MEMBER);
+    return outputs_valid(keys) ? json_incref(keys) : nullptr;
+}
+
+bool joined__is_repeat(const struct lambda__event *event)
+{
+    json_auto_t *keys = requested_keys(event);
+    return keys != nullptr;
+}
+
+bool joined__is_notice(const struct lambda__event *event)
+{
+    json_auto_t *keys = requested_keys(event);
+    return keys != nullptr && json_array_size(keys) == 0;
+}
+
+uint64_t joined__again_at(const struct lambda__event *event)
+{
+    const struct lambda *lambda = event->lambda;
+    if (event->replays)
+        return event->time;
+    if (event->timer || run_origin_marks(&event->origin) == 0)
+        return 0;
+    const struct map_background *backfill = lambda__own_backfill(event);
+    if (backfill != nullptr)
+        return MAX(backfill->started_ns, backfill->to_ns);
+    return lambda__backfill_start(event) ?: event->time <= lambda->registered_ns ? lambda->registered_ns : 0;
+}
+
+void joined__begin(struct sluice_context *context, const struct lambda__event *event)
+{
+    const uint64_t at = joined__again_at(event);
+    if (at == 0 || context->event->timer != nullptr)
+        return;
+    context->followed = requested_keys(event);
+    if (context->followed == nullptr && !lambda__event_resumed(event)) {
+        pthread_mutex_lock(&context->host->lock);
+        context->followed = json_incref(context->lambda->slot->outputs.followed);
+        pthread_mutex_unlock(&context->host->lock);
+    }
+    if (context->followed != nullptr && !lambda__joins(context->lambda))
+        context->join = (struct lambda__join){.cut = at, .reach = at};
+}
+
+/* A read without an end, or up to the handler's clock, asks for what is known now. A later run would get more, so it is
+ * no join. Nor is one that names its commit timestamp. `out` gets only the durations. */
+static bool is_join(const struct sluice_context *context, const struct lambda_query *query, struct joins *out)
+{
+    const bool is_point = query->kind == LAMBDA_QUERY_AT || query->kind == LAMBDA_QUERY_NEAREST;
+    const uint64_t time = context->event->object.object_time_ns;
+    const uint64_t from = is_point ? query->time : query->from, to = is_point ? query->time : query->to;
+    if (!query->by_object_time || to == 0 || (!is_point && query->time != 0 && query->time < context->call.at))
+        return false;
+    *out = (struct joins){.ahead_ns = to - MIN(to, time),
+                          .behind_ns = time - MIN(time, from),
+                          .near_ns = query->kind == LAMBDA_QUERY_NEAREST ? query->tolerance : 0};
+    const uint64_t now = clock_realtime_ns(), running_ns = clock_monotonic_ns() - context->run->started_ns;
+    return out->ahead_ns == 0 || (out->ahead_ns <= AHEAD_MAX_NS && (to > now || to + running_ns < now));
+}
+
+bool joined__reads_anew(const struct sluice_context *context, const struct lambda_query *query)
+{
+    struct joins unused;
+    return outputs_cover(context->followed, query->key, strlen(query->key)) &&
+           (!query->by_object_time || is_join(context, query, &unused));
+}
+
+void joined__note(struct sluice_context *context, const struct lambda_query *query)
+{
+    const struct lambda__event *event = context->run != nullptr ? context->run->event : nullptr;
+    const struct sluice_lambda_object *object = &context->event->object;
+    struct joins read;
+    if (event == nullptr || event->replays || object->version == 0 || context->reads_only ||
+        !is_join(context, query, &read) || atomic_load(&context->host->delivery.level) < RUN_REVISIONS_LEVEL)
+        return;
+    const bool has_seen_later = wait_for_covers(context->lambda->options.wait_for, query->key, query->prefix) ||
+                                joined__reads_anew(context, query);
+    json_auto_t *keys = json_pack("[s]", query->key);
+    read.keys = keys;
+    read.first_ns = object->time_ns;
+    read.since_ns = MAX(context->call.cut_origin != 0 ? context->call.cut_time : object->time_ns,
+                        has_seen_later ? joined__again_at(event) : 0);
+    struct lambda__outputs *self = &context->lambda->slot->outputs;
+    pthread_mutex_lock(&context->host->lock);
+    if (keys != nullptr && !joins_cover(self->listed_joins, &read) && !joins_cover(self->unlisted_joins, &read) &&
+        joins_add(&self->unlisted_joins, &read))
+        sem_post(&context->host->watermarks_wake);
+    pthread_mutex_unlock(&context->host->lock);
+}

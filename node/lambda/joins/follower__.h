@@ -1,0 +1,59 @@
+/* The follower of one lambda's joins. Its functions block, and return false once it is to stop. */
+#ifndef NODE_FOLLOWER_INTERNAL_H
+#define NODE_FOLLOWER_INTERNAL_H
+
+#include <stdatomic.h>
+
+#include "core/base/clock.h"
+#include "core/base/memory/buf.h"
+#include "node/lambda/inner.h"
+#include "protocol/lambda/graph/joins.h"
+#include "protocol/lambda/graph/stages.h"
+
+#define FOLLOWER_CALL ((struct sluice_call){.timeout_ms = 5000, .admin = true})
+
+struct follower {
+    struct inner *inner;
+    atomic_bool stop;           /* what it has taken from the map has changed, or another node leads */
+    _Atomic uint64_t map_epoch; /* the latest map for which that has not happened */
+    sem_t wake;
+    struct map *map; /* its own copy */
+    const struct map_lambda *lambda;
+    struct joins joins; /* with the keys that it follows */
+};
+
+/* The readings of a key have changed in a span of event times. */
+struct change {
+    char *key;
+    uint64_t from, to; /* inclusive */
+    uint64_t time;     /* the commit timestamp */
+};
+
+/* --- calls.c --- */
+
+/* Starts a call with the callback follower__answered and this argument. */
+typedef void (*follower_start)(struct sluice_client *client, const void *request, void *arg);
+void follower__answered(void *arg, const struct sluice_answer *answer);
+/* Repeats the call while it may succeed later. The caller frees the answer. NULL: it is to stop. */
+struct sluice_answer *follower__call(struct follower *self, follower_start start, const void *request);
+bool follower__pause(struct follower *self, uint64_t duration_ns);
+/* Waits until the lambda has finished its events up to that commit timestamp. */
+bool follower__await_events(struct follower *self, uint64_t time);
+/* Waits until the map has all that the lambda's results have reached so far. */
+bool follower__await_outputs(struct follower *self);
+bool follower__has_state(struct follower *self, bool *out);
+/* The commit timestamp up to which the changes have been followed. */
+bool follower__read_position(struct follower *self, uint64_t *out);
+bool follower__write_position(struct follower *self, uint64_t position);
+
+/* --- repeats.c --- */
+
+/* Runs the events again whose reads these changes may alter. It takes those out of `changes`, an array of struct
+ * change. The ones that are left must wait until `*due_ns`, by the monotonic clock. */
+bool follower__repeat(struct follower *self, struct bytes *changes, uint64_t *due_ns);
+
+/* --- follower.c --- */
+
+void follower__run(struct follower *self);
+
+#endif

@@ -1,0 +1,397 @@
+/* From changed readings to the runs that may have read them:
+ *
+ * 1. A change alters the reads up to its key's next reading. The joins' durations widen that span.
+ * 2. An event in the span is affected if it was committed before the change.
+ * 3. Once the lambda has run it, a request in its shard runs it again, in its key's order. */
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "api/sluice_blocking.h"
+#include "client/lambda/backfill/replacing.h"
+#include "client/lambda/runs/runs.h"
+#include "client/objects/range.h"
+#include "core/base/pattern.h"
+#include "node/lambda/joins/follower__.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/event_time/corrections.h"
+#include "protocol/lambda/waiting.h"
+
+constexpr uint64_t LEAD_NS = 5 * NS_PER_S; /* by which an event's time may be ahead of its commit */
+constexpr uint64_t CLOSE_NS = NS_PER_S;    /* so short a span is not worth a request for its exact end */
+/* The span of a key's newest reading is *open*: it reaches to the present. If old readings keep coming, as from a
+ * buffer or a clock that is behind, each would repeat all later events. Open spans therefore wait for so many times as
+ * long as their last round took. Meanwhile the next readings close most of them. */
+constexpr uint64_t OPEN_PAUSE_FACTOR = 9;
+constexpr size_t REQUESTS_MAX = 32; /* that a live event can find ahead of it */
+
+/* The events with these event times are affected if they were committed before `time`. */
+struct span {
+    uint64_t from, to, time;
+};
+
+static uint64_t sum(uint64_t time, uint64_t duration)
+{
+    return time + MIN(duration, UINT64_MAX - time);
+}
+
+/* --- Spans --- */
+
+static void start_history(struct sluice_client *client, const void *request, void *arg)
+{
+    sluice_history(client, request, follower__answered, arg);
+}
+
+/* The event time of the key's nearest reading beyond that time, or 0. */
+static bool find_neighbor(struct follower *self, const char *key, uint64_t time, bool earlier, uint64_t *out)
+{
+    struct sluice_history request = {.call = FOLLOWER_CALL,
+                                     .key = key,
+                                     .key_size = strlen(key),
+                                     .time_from_ns = earlier ? 0 : time + 1,
+                                     .time_to_ns = earlier ? time - 1 : 0,
+                                     .limit = 1,
+                                     .descending = earlier,
+                                     .by_object_time = true};
+    struct sluice_answer *answer = nullptr;
+    *out = 0;
+    if (earlier ? time <= 1 : time == UINT64_MAX)
+        return true;
+    do {
+        struct sluice_answer *before = answer;
+        request.cursor = before != nullptr ? before->cursor : nullptr;
+        answer = follower__call(self, start_history, &request);
+        sluice_answer_free(before);
+    } while (answer != nullptr && answer->object_count == 0 && answer->cursor != nullptr);
+    if (answer == nullptr)
+        return false;
+    *out = answer->object_count > 0 ? answer->objects->object_time_ns : 0;
+    sluice_answer_free(answer);
+    return true;
+}
+
+static int by_key_and_time(const void *left, const void *right)
+{
+    const struct change *a = left, *b = right;
+    return strcmp(a->key, b->key) ?: (a->from > b->from) - (a->from < b->from);
+}
+
+/* Is `later` a reading of the same key just after it? If it was taken back instead, its own span follows. */
+static bool is_close(const struct change *change, const struct change *later)
+{
+    return later != nullptr && change != nullptr && later->from > change->to && later->from - change->to <= CLOSE_NS &&
+           strcmp(change->key, later->key) == 0;
+}
+
+/* `before` and `after` are its neighbors in the round, or NULL. */
+static bool find_span(struct follower *self, const struct change *before, const struct change *change,
+                      const struct change *after, struct span *out, bool *is_open)
+{
+    const struct joins *joins = &self->joins;
+    const bool is_relative = change->from < BACKDATED_ABSOLUTE_NS && change->to < BACKDATED_ABSOLUTE_NS;
+    uint64_t previous = is_close(before, change) ? before->from : 0, next = is_close(change, after) ? after->from : 0;
+    if ((next == 0 && sum(change->to, CLOSE_NS) < change->time &&
+         !find_neighbor(self, change->key, change->to, false, &next)) ||
+        (previous == 0 && joins->near_ns != 0 && !find_neighbor(self, change->key, change->from, true, &previous)))
+        return false;
+    const uint64_t from = MAX(change->from - MIN(change->from, joins->near_ns), previous);
+    const uint64_t present = is_relative ? BACKDATED_ABSOLUTE_NS - 1 : change->time + LEAD_NS;
+    *out = (struct span){MAX(from - MIN(from, joins->ahead_ns), 1),
+                         next != 0 ? MIN(sum(next, joins->behind_ns), present) : present, change->time};
+    *is_open = next == 0 && !is_relative && change->to < change->time - LEAD_NS;
+    return true;
+}
+
+/* Moves the changes to `spans`. Those with open spans stay unless `*opens`, which then says whether there were any. */
+static bool take_spans(struct follower *self, struct bytes *changes, bool *opens, struct bytes *spans)
+{
+    struct change *all = (void *)changes->data;
+    const size_t count = changes->size / sizeof(*all);
+    const bool may_open = *opens;
+    *opens = false;
+    bool *waits = calloc(count, sizeof(*waits)), good = waits != nullptr;
+    qsort(all, count, sizeof(*all), by_key_and_time);
+    for (size_t i = 0; good && i < count; i++) {
+        struct span span;
+        bool is_open = false;
+        good = find_span(self, i > 0 ? &all[i - 1] : nullptr, &all[i], i + 1 < count ? &all[i + 1] : nullptr, &span,
+                         &is_open);
+        waits[i] = is_open && !may_open;
+        if (good && !waits[i] && span.from <= span.to)
+            good = bytes_append(spans, &span, sizeof(span)) == SLUICE_OK;
+        *opens |= is_open && may_open;
+    }
+    size_t kept = 0;
+    for (size_t i = 0; good && i < count; i++)
+        if (waits[i])
+            all[kept++] = all[i];
+        else
+            free(all[i].key);
+    changes->size = good ? kept * sizeof(*all) : changes->size;
+    free(waits);
+    return good;
+}
+
+/* --- Requests --- */
+
+struct requests {
+    struct follower *follower;
+    struct request {
+        struct requests *all;
+        const struct sluice_object *event;
+        char *text;
+        bool is_stored;
+    } items[REQUESTS_MAX];
+    size_t count, open;
+    uint64_t last_ns;       /* the commit timestamp of the latest that is stored */
+    uint64_t first_wait_ns; /* for the lambda's backlog, which is no cost of the round */
+    bool may_repeat, is_checked;
+    bool has_told; /* a lambda that may not repeat has got the round's one request, which it only counts */
+    struct inner_call *call;
+};
+
+struct writer_request {
+    const struct sluice_object *event;
+    struct version_writer *out;
+};
+
+static void start_writer(struct sluice_client *client, const void *request, void *arg)
+{
+    const struct writer_request *self = request;
+    sluice__version_writer(client, &FOLLOWER_CALL, self->event->key, self->event->version, self->out,
+                           follower__answered, arg);
+}
+
+/* The text stays NULL if the event has gone. */
+static bool describe(struct follower *follower, bool repeats, struct request *self)
+{
+    const struct sluice_object *event = self->event;
+    struct version_writer writer;
+    struct sluice_answer *answer = follower__call(follower, start_writer, &(struct writer_request){event, &writer});
+    if (answer == nullptr)
+        return false;
+    const bool is_there = answer->status == SLUICE_OK;
+    sluice_answer_free(answer);
+    if (!is_there)
+        return true;
+    const struct run_origin *origin = &writer.author.origin;
+    json_auto_t *record = json_pack(
+        "{s:s, s:I, s:I, s:I, s:I, s:o, s:I, s:s%, s:o}", "key", event->key, "version", (json_int_t)event->version,
+        "shard", (json_int_t)event->shard, "revision", (json_int_t)event->revision, "time_ns",
+        (json_int_t)event->time_ns, "origin",
+        json_sprintf("%" PRIu64 " %" PRIu64 " %" PRIu64, origin->time, origin->object_time, origin->id), "marks",
+        (json_int_t)(RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES), "labels", event->labels ?: "",
+        event->labels_size, JOINS_MEMBER, repeats ? json_incref(follower->joins.keys) : json_array());
+    self->text = json_dumps(record, JSON_COMPACT);
+    return self->text != nullptr;
+}
+
+static void one_done(struct requests *self)
+{
+    if (--self->open == 0)
+        inner_done(self->call);
+}
+
+static void written(void *arg, const struct sluice_answer *answer)
+{
+    struct request *self = arg;
+    self->is_stored = answer->status == SLUICE_OK || run_write_refused(answer->status);
+    if (answer->status == SLUICE_OK && answer->object_count > 0)
+        self->all->last_ns = MAX(self->all->last_ns, answer->objects->time_ns);
+    one_done(self->all);
+}
+
+static void write_all(struct sluice_client *client, struct inner_call *call)
+{
+    struct requests *self = call->arg;
+    char key[sizeof(RESUME_PREFIX JOINS_REQUEST) + MAP_LAMBDA_NAME_BYTES_MAX + 1];
+    const int size =
+        snprintf(key, sizeof(key), RESUME_PREFIX "%s/" JOINS_REQUEST, map_lambda_first_name(self->follower->lambda));
+    self->call = call;
+    self->open = 1;
+    for (struct request *each = self->items; each < self->items + self->count; each++) {
+        if (each->text == nullptr || each->is_stored)
+            continue;
+        const struct sluice_operation put = {.kind = SLUICE_PUT,
+                                             .key = key,
+                                             .key_size = (size_t)size,
+                                             .data = each->text,
+                                             .data_size = strlen(each->text)};
+        const struct sluice_write write = {.call = FOLLOWER_CALL, .operations = &put, .operation_count = 1};
+        self->open++;
+        sluice__run_write_beside(client, &write, each->event->key, written, each);
+    }
+    one_done(self);
+}
+
+static bool are_stored(const struct requests *self)
+{
+    for (const struct request *each = self->items; each < self->items + self->count; each++)
+        if (each->text != nullptr && !each->is_stored)
+            return false;
+    return true;
+}
+
+/* State sees each event once. What the first runs write tells whether the joined keys are results of their own. */
+static bool check(struct requests *self)
+{
+    bool has_state = false;
+    if (self->is_checked)
+        return true;
+    self->is_checked = follower__await_outputs(self->follower) && follower__has_state(self->follower, &has_state);
+    self->may_repeat = !has_state && stages_follows(self->follower->lambda);
+    return self->is_checked;
+}
+
+/* It first waits for the events' own runs, and for the previous requests. */
+static bool flush(struct requests *self)
+{
+    struct follower *follower = self->follower;
+    if (self->count == 0)
+        return true;
+    const uint64_t began_ns = clock_monotonic_ns();
+    bool good = follower__await_events(follower, MAX(self->last_ns, self->items[self->count - 1].event->time_ns));
+    self->first_wait_ns += self->is_checked ? 0 : clock_monotonic_ns() - began_ns;
+    good = good && check(self);
+    for (size_t i = 0; good && !self->has_told && i < self->count; i++) {
+        good = describe(follower, self->may_repeat, &self->items[i]);
+        self->has_told = !self->may_repeat;
+    }
+    while (good && !are_stored(self))
+        good = inner_run(follower->inner, write_all, self) && (are_stored(self) || follower__pause(follower, NS_PER_S));
+    for (; self->count > 0; self->count--)
+        free(self->items[self->count - 1].text);
+    return good;
+}
+
+/* --- Events --- */
+
+/* Spans that overlap or are close, by their starts. */
+struct group {
+    const struct span *spans;
+    size_t count;
+    struct span whole;
+    uint64_t longest;
+};
+
+static bool is_affected(const struct group *self, const struct sluice_object *event)
+{
+    const uint64_t time = event->object_time_ns;
+    size_t end = 0;
+    for (size_t high = self->count; end < high;) {
+        const size_t middle = end + (high - end) / 2;
+        if (self->spans[middle].from <= time)
+            end = middle + 1;
+        else
+            high = middle;
+    }
+    for (; end > 0 && time - self->spans[end - 1].from <= self->longest; end--)
+        if (time <= self->spans[end - 1].to && event->time_ns < self->spans[end - 1].time)
+            return true;
+    return false;
+}
+
+/* The run finds out itself whether a correction has superseded it. */
+static bool is_event(const struct map_lambda *lambda, const struct sluice_object *version)
+{
+    const char *filter = lambda->options.label;
+    return !version->deleted && !wire_key_internal(version->key, version->key_size) &&
+           !labels_have(version->labels, version->labels_size, WITHDRAWS_LABEL) &&
+           !labels_have(version->labels, version->labels_size, REINSTATED_LABEL) &&
+           !labels_have(version->labels, version->labels_size, RESTATED_LABEL) &&
+           (filter[0] == '\0' || sluice_labels_match(filter, strlen(filter), version->labels, version->labels_size));
+}
+
+struct range_request {
+    struct sluice_range range;
+    struct range_filter filter;
+};
+
+static void start_range(struct sluice_client *client, const void *request, void *arg)
+{
+    const struct range_request *self = request;
+    sluice__range_where(client, &self->range, &self->filter, follower__answered, arg);
+}
+
+static bool repeat_watched(struct requests *requests, const struct group *group, const struct map_watch *watch)
+{
+    struct follower *self = requests->follower;
+    const uint64_t earliest = group->whole.from >= BACKDATED_ABSOLUTE_NS ? group->whole.from - LEAD_NS : 0;
+    struct range_request request = {.range = {.call = FOLLOWER_CALL,
+                                              .prefix = watch->pattern,
+                                              .prefix_size = stages_watch_start(watch),
+                                              .time_from_ns = MAX(earliest, self->joins.first_ns),
+                                              .time_to_ns = group->whole.time - 1,
+                                              .gaps = true},
+                                    .filter = {group->whole.from, group->whole.to, RANGE_FILTER_READINGS}};
+    struct pattern *pattern = nullptr;
+    struct sluice_answer *page = nullptr;
+    char error[128];
+    if (request.range.prefix_size == SIZE_MAX || request.range.time_from_ns > request.range.time_to_ns)
+        return true;
+    bool good = pattern_compile(watch->kind, watch->pattern, strlen(watch->pattern), &pattern, error, sizeof(error)) ==
+                SLUICE_OK;
+    while (good && !requests->has_told && (page == nullptr || page->cursor != nullptr)) {
+        struct sluice_answer *before = page;
+        request.range.cursor = before != nullptr ? before->cursor : nullptr;
+        good = (page = follower__call(self, start_range, &request)) != nullptr;
+        sluice_answer_free(before);
+        for (size_t i = 0; good && i < page->object_count; i++) {
+            const struct sluice_object *each = &page->objects[i];
+            if (!is_affected(group, each) || !is_event(self->lambda, each) ||
+                !pattern_match(pattern, each->key, each->key_size))
+                continue;
+            requests->items[requests->count++] = (struct request){.all = requests, .event = each};
+            good = requests->count < REQUESTS_MAX || flush(requests);
+        }
+        good = good && flush(requests);
+    }
+    sluice_answer_free(page);
+    pattern_destroy(pattern);
+    return good;
+}
+
+static int by_start(const void *left, const void *right)
+{
+    const struct span *a = left, *b = right;
+    return (a->from > b->from) - (a->from < b->from);
+}
+
+static struct group first_group(const struct span *spans, size_t count)
+{
+    struct group self = {.spans = spans, .whole = spans[0]};
+    for (; self.count < count && spans[self.count].from <= sum(self.whole.to, CLOSE_NS); self.count++) {
+        const struct span *each = &spans[self.count];
+        self.whole.to = MAX(self.whole.to, each->to);
+        self.whole.time = MAX(self.whole.time, each->time);
+        self.longest = MAX(self.longest, each->to - each->from);
+    }
+    return self;
+}
+
+bool follower__repeat(struct follower *self, struct bytes *changes, uint64_t *due_ns)
+{
+    struct requests requests = {.follower = self};
+    struct bytes found = {};
+    const uint64_t began_ns = clock_monotonic_ns();
+    bool opens = began_ns >= *due_ns && changes->size > 0;
+    bool good = changes->size == 0 || take_spans(self, changes, &opens, &found);
+    struct span *spans = (void *)found.data;
+    const size_t count = found.size / sizeof(*spans);
+    if (count > 0)
+        qsort(spans, count, sizeof(*spans), by_start);
+    for (size_t done = 0; good && !requests.has_told && done < count;) {
+        const struct group group = first_group(spans + done, count - done);
+        for (size_t i = 0; good && i < self->lambda->watch_count; i++)
+            good = repeat_watched(&requests, &group, &self->lambda->watches[i]);
+        done += group.count;
+    }
+    bytes_free(&found);
+    const uint64_t now_ns = clock_monotonic_ns();
+    if (opens)
+        *due_ns = now_ns + OPEN_PAUSE_FACTOR * (now_ns - began_ns - requests.first_wait_ns);
+    return good;
+}

@@ -1,0 +1,106 @@
+#include "protocol/lambda/graph/joins.h"
+
+#include <jansson.h>
+#include <sys/param.h>
+
+#include "protocol/lambda/graph/stages.h"
+
+/* A follower has taken up an earlier change of the joins within this time. */
+constexpr uint64_t TAKEN_UP_NS = UINT64_C(120000000000);
+
+bool joins_read(const json_t *json, struct joins *out)
+{
+    json_int_t ahead, behind, near, first, since, noted;
+    json_t *keys;
+    if (json_unpack((json_t *)json, "{s:o, s:I, s:I, s:I, s:I, s:I, s:I}", "keys", &keys, "ahead_ns", &ahead,
+                    "behind_ns", &behind, "near_ns", &near, "first_ns", &first, "since_ns", &since, "noted_ns",
+                    &noted) != 0 ||
+        !outputs_valid(keys) || (ahead | behind | near | first | since | noted) < 0)
+        return false;
+    *out = (struct joins){
+        keys, (uint64_t)ahead, (uint64_t)behind, (uint64_t)near, (uint64_t)first, (uint64_t)since, (uint64_t)noted};
+    return true;
+}
+
+bool joins_cover(const json_t *json, const struct joins *more)
+{
+    struct joins known;
+    bool covers = joins_read(json, &known) && more->ahead_ns <= known.ahead_ns && more->behind_ns <= known.behind_ns &&
+                  more->near_ns <= known.near_ns && more->first_ns >= known.first_ns;
+    for (size_t i = 0; covers && i < json_array_size(more->keys); i++) {
+        const json_t *key = json_array_get(more->keys, i);
+        covers = outputs_cover(known.keys, json_string_value(key), json_string_length(key));
+    }
+    return covers;
+}
+
+/* Rounded up to a power of two, so that durations which vary cause few changes of the map. */
+static json_int_t longer(uint64_t known, uint64_t more)
+{
+    if (more <= known)
+        return (json_int_t)known;
+    return more >= UINT64_C(1) << 62 ? INT64_MAX : (INT64_C(1) << (64 - __builtin_clzll(more))) - 1;
+}
+
+bool joins_add(json_t **json, const struct joins *more)
+{
+    struct joins known = {.first_ns = INT64_MAX};
+    const bool is_recent = joins_read(*json, &known) && known.noted_ns + TAKEN_UP_NS > more->noted_ns;
+    json_auto_t *keys = json_deep_copy(known.keys);
+    for (size_t i = 0; i < json_array_size(more->keys); i++) {
+        const json_t *key = json_array_get(more->keys, i);
+        if (!outputs_add(&keys, json_string_value(key), json_string_length(key)))
+            return false;
+    }
+    json_t *all = json_pack("{s:O, s:I, s:I, s:I, s:I, s:I, s:I}", "keys", keys, "ahead_ns",
+                            longer(known.ahead_ns, more->ahead_ns), "behind_ns",
+                            longer(known.behind_ns, more->behind_ns), "near_ns", longer(known.near_ns, more->near_ns),
+                            "first_ns", (json_int_t)MIN(known.first_ns, more->first_ns), "since_ns",
+                            (json_int_t)(is_recent ? MIN(known.since_ns, more->since_ns) : more->since_ns), "noted_ns",
+                            (json_int_t)more->noted_ns);
+    if (all == nullptr)
+        return false;
+    json_decref(*json);
+    *json = all;
+    return true;
+}
+
+static bool writes(const struct map_lambda *lambda, const json_t *key)
+{
+    return stages_writes(lambda, json_string_value(key), json_string_length(key));
+}
+
+static bool feeds(const struct map_lambda *writer, const struct map_lambda *reader)
+{
+    const json_t *keys = json_object_get(reader->joins, "keys");
+    for (size_t i = 0; i < json_array_size(keys); i++)
+        if (writes(writer, json_array_get(keys, i)))
+            return true;
+    return stages_triggers(writer, reader);
+}
+
+void joins_reached(const struct map *map, const struct map_lambda *lambda, bool *out)
+{
+    out[lambda - map->lambdas] = true;
+    for (size_t i = 0; i < map->lambda_count; i++)
+        if (!out[i] && feeds(lambda, &map->lambdas[i]))
+            joins_reached(map, &map->lambdas[i], out);
+}
+
+json_t *joins_followed(const struct map *map, const struct map_lambda *lambda)
+{
+    const json_t *keys = json_object_get(lambda->joins, "keys");
+    if (keys == nullptr || map->lambda_count > STAGES_LAMBDAS_MAX)
+        return nullptr;
+    bool reached[STAGES_LAMBDAS_MAX] = {};
+    json_auto_t *followed = json_array();
+    joins_reached(map, lambda, reached);
+    for (size_t i = 0; i < json_array_size(keys); i++) {
+        bool is_result = false;
+        for (size_t k = 0; k < map->lambda_count && !is_result; k++)
+            is_result = reached[k] && writes(&map->lambdas[k], json_array_get(keys, i));
+        if (!is_result && json_array_append_new(followed, json_deep_copy(json_array_get(keys, i))) != 0)
+            return nullptr;
+    }
+    return json_array_size(followed) > 0 ? json_incref(followed) : nullptr;
+}

@@ -1,0 +1,40 @@
+/* What a lambda reads by event time; see docs/design/results.md. Lambdas do not declare that, so the nodes note it in
+ * the cluster map, as a JSON object with the members of struct joins. */
+#ifndef PROTOCOL_JOINS_H
+#define PROTOCOL_JOINS_H
+
+#include "protocol/map/map.h"
+
+#define JOINS_MEMBER "joins" /* of a lambda in the map, and of a STAGES_CHANGE */
+
+/* A request to run an event again is an object with this name below RESUME_PREFIX and the lambda's first name, in the
+ * event's shard. It has the JSON of a parked event, and JOINS_MEMBER lists the keys that the run reads anew. If
+ * that list is empty, the lambda only counts the event as outdated. */
+#define JOINS_REQUEST "repeat"
+
+/* Of a watch: it also gets withdrawals and retractions. A record is WIRE_RECORD_LATE if it changes a final time. */
+#define WIRE_FLAG_FOLLOWS (1U << 25)
+
+/* The durations are the longest of any read, and count from the event time of the run's event. */
+struct joins {
+    struct json_t *keys; /* as a lambda's outputs; see stages.h */
+    uint64_t ahead_ns, behind_ns;
+    uint64_t near_ns;  /* the tolerance of a read of the nearest version */
+    uint64_t first_ns; /* the commit timestamp of the oldest event whose run has read so */
+    uint64_t since_ns; /* the readings after this commit timestamp may matter to the reads that were added last ... */
+    uint64_t noted_ns; /* ... at this time */
+};
+
+/* `out` borrows its keys. False: the JSON is NULL or malformed. */
+bool joins_read(const struct json_t *json, struct joins *out);
+/* Do the joins in `json`, which may be NULL, include these? */
+bool joins_cover(const struct json_t *json, const struct joins *more);
+/* Replaces `*json`, which may be NULL, by joins that include these. False: no memory. */
+[[nodiscard]] bool joins_add(struct json_t **json, const struct joins *more);
+/* Sets `out[i]` for the map's lambdas that the results of `lambda` reach as events or by joins, and for itself. */
+void joins_reached(const struct map *map, const struct map_lambda *lambda, bool *out);
+/* A new list of the keys whose changes the lambda's runs follow. It lacks those that their own results reach, or the
+ * repeats would not end. NULL: there are none, or no memory. */
+struct json_t *joins_followed(const struct map *map, const struct map_lambda *lambda);
+
+#endif
