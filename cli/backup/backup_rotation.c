@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -16,8 +17,10 @@
 #define HOUR_NS           (3600 * NS_PER_S)
 #define DEFAULT_PERIOD_NS (HOUR_NS * 24 * 7)
 /* A nightly run can be earlier than the one a week before, by its start-up time or by daylight saving time. */
-#define EARLY_NS_MAX (2 * HOUR_NS)
-#define EARLY_PARTS  12
+#define EARLY_NS_MAX    (2 * HOUR_NS)
+#define EARLY_PARTS     12
+#define SHRINK_BYTES    (4 << 20)
+#define SHRINK_PAUSE_US 10000
 
 static bool read_links(const struct cli_common *common, const char *folder, struct backup_link **out, size_t *count)
 {
@@ -83,15 +86,40 @@ static const struct backup_link *oldest_kept(const struct backup_link *links, co
     return found >= chains ? kept : NULL;
 }
 
+/* The kernel grants a write lease only while the file has no other descriptor, also in programs that take no locks. */
+static bool is_only_user(int fd)
+{
+    /* An open through /proc would break the lease, and the default signal for that ends the process. */
+    return fcntl(fd, F_SETSIG, SIGURG) == 0 && fcntl(fd, F_SETLEASE, F_WRLCK) == 0 &&
+           fcntl(fd, F_SETLEASE, F_UNLCK) == 0;
+}
+
+/* Closes a file that has been unlinked. A file system that frees or discards gigabytes in one transaction stalls the
+ * syncs of a node on the same disk, so the file shrinks in steps, unless another name or reader still needs it. */
+static void free_gradually(int fd)
+{
+    struct stat about;
+    bool good = fstat(fd, &about) == 0 && S_ISREG(about.st_mode) && about.st_nlink == 0 && is_only_user(fd);
+    while (good && about.st_size > SHRINK_BYTES) {
+        about.st_size -= SHRINK_BYTES;
+        good = ftruncate(fd, about.st_size) == 0 && fsync(fd) == 0;
+        (void)usleep(SHRINK_PAUSE_US); /* the discard follows the sync, in the background */
+    }
+    (void)close(fd);
+}
+
 static bool delete_backup(const struct cli_common *common, const char *path)
 {
     struct bytes manifest = {0};
     cli_must_status(bytes_printf(&manifest, "%.*s.json", (int)(strlen(path) - strlen(".sluice")), path));
+    const int fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     const bool good = (unlink(cli_text(&manifest)) == 0 || errno == ENOENT) && (unlink(path) == 0 || errno == ENOENT);
     if (!good)
         cli_complain(common, "the backup is written, but %s cannot be deleted: %s", path, strerror(errno));
     else if (!common->json)
         printf("%s: deleted\n", path);
+    if (fd >= 0)
+        free_gradually(fd);
     bytes_free(&manifest);
     return good;
 }
@@ -136,7 +164,7 @@ void backup_rotation_sweep(const char *folder)
             continue;
         if (flock(fd, LOCK_EX | LOCK_NB) == 0)
             (void)unlinkat(parent, entry->d_name, 0);
-        (void)close(fd);
+        free_gradually(fd);
     }
     (void)closedir(entries);
 }

@@ -109,10 +109,12 @@ def write(store: Store, kind: str, count: int) -> None:
 def p99_of_puts(store: Store, folder: pathlib.Path, seconds: float, during_backups: bool) -> float:
     def back_up(_: object) -> None:
         while not backups.stopping.is_set():
-            store.cli("backup", folder)
+            store.cli("backup", "--keep", 1, "--full-every", "1ms", folder)
 
+    if during_backups:
+        store.cli("backup", folder)
     backups = Busy(back_up, [None] * during_backups)
-    with backups:  # their files stay until the end, because deleting a large one can stall the disk too
+    with backups:  # each deletes the one before
         return store.load("--prefix=puts/", "--rate=500", "--warm=0.5", f"--seconds={seconds}")["p99_us"] / 1000
 
 

@@ -1,6 +1,7 @@
 """`sluice backup --keep` continues a folder's chain, begins new ones, and deletes old ones."""
 
 import fcntl
+import os
 
 import pytest
 from backup_tools import Store
@@ -110,3 +111,20 @@ def test_a_restore_that_goes_back_takes_over_the_folder_as_it_was_then(tmp_path,
         assert len(kinds(folder)) == 4, "the original's chains outlast the successor's first"
         last = successor.backup(*backup_kind, "--keep", "1", "--full-every", "1ms", folder)
         assert [each.name for each in folder.glob("*.sluice")] == [last["file"]]
+
+
+def test_a_deleted_backup_shrinks_in_steps_unless_it_has_another_name_or_a_reader(tmp_path):
+    folder = tmp_path / "backups"
+    with Store() as store:
+        assert store.client.put("model", os.urandom(13 << 20)).status == 201
+        unused, linked, opened, pointed = (folder / store.backup(folder)["file"] for _ in range(4))
+        whole = {path: path.read_bytes() for path in (linked, opened, pointed)}
+        os.link(linked, tmp_path / "link")
+        pointed.symlink_to(pointed.rename(tmp_path / "moved"))
+        handle = os.open(unused, os.O_PATH)  # shows the size, but is no reader
+        with opened.open("rb") as reader:
+            store.backup("--keep", "1", "--full-every", "1ms", folder)
+            assert kinds(folder) == ["full"] and reader.read() == whole[opened]
+        assert (tmp_path / "link").read_bytes() == whole[linked] and (tmp_path / "moved").read_bytes() == whole[pointed]
+        assert os.fstat(handle).st_size <= 4 << 20
+        os.close(handle)
