@@ -150,6 +150,7 @@ static void on_signal(int number)
     while (atomic_load(&crash.taken) && lambda__running.library == NULL)
         pause();
     /* Not a lambda's doing, or no way to begin again: it ends as it would have. */
+    lambda__marks_own_end();
     for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++)
         if (signals[i] == number)
             (void)sigaction(number, &crash.former[i], NULL);
@@ -162,6 +163,7 @@ static void on_exit_called(int status, void *arg)
     (void)arg;
     if (lambda__running.library != NULL && crash.host != NULL)
         mourn("exit");
+    lambda__marks_own_end();
 }
 
 /* --- Before and after -----------------------------------------------------------------------------------------------

@@ -68,6 +68,8 @@ static inline void lambda__work_asks(bool asks)
 void lambda__marks_open(struct lambda_host *host);
 /* This end is a good one. */
 void lambda__marks_close(struct lambda_host *host);
+/* The process is about to end itself. A signal handler may call this. */
+void lambda__marks_own_end(void);
 /* The calling thread has one from now on. */
 void lambda__marks_join(struct lambda_host *host);
 

@@ -1,6 +1,7 @@
 """Lambdas that crash in the node's own process: one node starts again, the others keep out of it, and the version is not run until somebody says so."""
 
 import os
+import pathlib
 import signal
 import time
 
@@ -139,6 +140,53 @@ def test_a_load_is_blamed_only_for_five_kills_in_a_row(tmp_path, kills, blamed):
         else:
             put(cluster.http(), "in", b"1", "a")
             cluster.wait_for(lambda: status(cluster, "hostile").get("events") == 1, LOOP_S, "the lambda does not run")
+            assert "crashed" not in status(cluster, "hostile")
+
+
+SLOW_RUN = '''
+import os, pathlib, time
+from sluice_lambda import config, on_key
+FOLDER = pathlib.Path(config()["folder"])
+
+@on_key("in")
+def run(event, context):
+    while (FOLDER / "gate").exists():
+        (FOLDER / str(os.getpid())).touch()
+        time.sleep(0.01)
+    context.put("out", b"done")
+'''
+
+
+def disguise(node, cause):
+    """Makes the node's record of its last start say that the machine has since rebooted, or killed for want of memory."""
+    (path,) = pathlib.Path(node.command[node.command.index("--data") + 1]).rglob("*.running")
+    record = bytearray(path.read_bytes())
+    start = record.index(pathlib.Path("/proc/sys/kernel/random/boot_id").read_bytes())
+    record[start + {"power": 0, "memory": 47}[cause]] ^= 0x40
+    path.write_bytes(record)
+
+
+@pytest.mark.parametrize(("cause", "ends", "blamed"), [("kill", 2, False), ("memory", 2, True), pytest.param("kill", 5, True, marks=pytest.mark.deep),
+                                                       pytest.param("power", 5, False, marks=pytest.mark.deep)])
+def test_an_event_is_blamed_for_ends_that_it_may_have_caused(tmp_path, cause, ends, blamed):
+    with Cluster(nodes=1) as cluster:
+        node = cluster.nodes[1]
+        (tmp_path / "gate").touch()
+        install_lambda(cluster, "hostile", SLOW_RUN, isolation="inprocess", config={"folder": str(tmp_path)}, deadline_ms=60000)
+        put(cluster.http(), "in", b"1", "a")
+        for left in reversed(range(ends)):
+            cluster.wait_for((tmp_path / str(node.child.pid)).exists, LOOP_S, "the lambda does not run")
+            node.kill()
+            if cause != "kill":
+                disguise(node, cause)
+            if left == 0:
+                (tmp_path / "gate").unlink()
+            node.start()
+        cluster.wait_ready(LOOP_S)
+        if blamed:
+            disabled(cluster, f"the process ended {ends} times in the callback")
+        else:
+            cluster.wait_for(lambda: cluster.http().get("out").status == 200 or "crashed" in status(cluster, "hostile"), LOOP_S, "the lambda does not run")
             assert "crashed" not in status(cluster, "hostile")
 
 
