@@ -3,17 +3,28 @@
 #include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+
+static const json_t *origin_of(const json_t *begin)
+{
+    return json_object_get(json_object_get(begin, "content"), "origin");
+}
 
 static const char *origin_text(const json_t *begin, const char *name)
 {
-    return backup_text(json_object_get(json_object_get(begin, "content"), "origin"), name);
+    return backup_text(origin_of(begin), name);
 }
 
 /* A history is identified by the time at which it began. If a backup names none, its own time decides. */
+static bool has_history(const struct backup_link *link, uint64_t id)
+{
+    const uint64_t own = backup_time(link->begin, "history");
+    return own != 0 ? own == id : link->at >= id;
+}
+
 static bool shares_history(const struct backup_link *link, const json_t *begin)
 {
-    const uint64_t own = backup_time(link->begin, "history"), other = backup_time(begin, "history");
-    return own != 0 ? own == other : link->at >= other;
+    return has_history(link, backup_time(begin, "history"));
 }
 
 bool *backup_owner_find(const struct backup_link *links, size_t count, const json_t *begin, uint64_t known)
@@ -45,8 +56,25 @@ bool backup_owner_connects(const struct backup_link *links, size_t count, const 
     return false;
 }
 
-/* A forced recovery keeps the data and the clock, but no record of the history that it has ended. A new cluster of an
- * earlier release has no history until all its initial members have started. */
+/* A forced recovery keeps the folder if the latest backup is of a history that it has ended, or if that history had
+ * begun with a restore which knew this backup. */
+static bool has_recovered(const struct backup_link *links, size_t count, const json_t *ended)
+{
+    const json_t *ids = json_object_get(ended, "ids");
+    const json_t *restore = json_object_get(ended, "restore");
+    const uint64_t known = MAX(backup_time(restore, "known_ns"), backup_time(restore, "until_ns"));
+    bool good = false;
+    for (size_t i = 0; i < json_array_size(ids); i++) {
+        const char *id = json_string_value(json_array_get(ids, i));
+        good = good || (id != NULL && has_history(&links[count - 1], strtoull(id, NULL, 10)));
+    }
+    for (size_t i = 0; i < count; i++)
+        good = good || (strcmp(links[i].id, backup_text(restore, "first")) == 0 && links[count - 1].at <= known);
+    return good;
+}
+
+/* Earlier releases have left nothing but times to go by. Their recoveries kept no record of the history that they
+ * ended, and their new clusters had no history until all initial members had started. */
 static bool may_continue(const struct backup_link *latest, const json_t *begin)
 {
     const char *cause = origin_text(begin, "cause");
@@ -81,7 +109,9 @@ bool backup_owner_check(const struct cli_common *common, const char *folder, con
     struct backup_link *links = NULL;
     const size_t count = read_folder(folder, &links);
     bool *owned = backup_owner_find(links, count, begin, backup_known(begin));
-    bool good = count == 0 || may_continue(&links[count - 1], begin);
+    const json_t *ended = json_object_get(origin_of(begin), "ended");
+    bool good =
+        count == 0 || (ended != NULL ? has_recovered(links, count, ended) : may_continue(&links[count - 1], begin));
     /* A backup that the restore did not know shows that the former store lives on, or has a successor already. */
     for (size_t i = 0; i < count; i++)
         good = good || shares_history(&links[i], begin) || (owned[i] && links[count - 1].at <= backup_known(begin));

@@ -191,6 +191,7 @@ static void state_go(struct job *job)
                                  "first", restore->first, "current", restore->current, "last", restore->last,
                                  "until_ns", time_json(restore->until_ns), "known_ns", time_json(restore->known_ns));
     if (json_object_set_new(document, "cause", json_string(map_history_cause_name(map->history.cause))) != 0 ||
+        !map_history_write_ended(&map->history, document) ||
         (self->request.lambdas && json_object_set_new(document, "lambdas", definitions_json(map)) != 0)) {
         json_decref(document);
         document = NULL;

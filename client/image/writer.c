@@ -115,7 +115,8 @@ static void put_begin(struct image_writer *self, const struct map *map, json_t *
         full ? "full" : "incremental", "since", full ? NULL : self->previous, "started_ns",
         image__decimal(self->cut_ns), "history", image__decimal(self->plan.history), "content", "origin", "cause",
         map_history_cause_name(map->history.cause), "restored_from", restored ? restore->first : NULL, "map", document);
-    char *text = json_dumps(begin, JSON_COMPACT);
+    json_t *origin = json_object_get(json_object_get(begin, "content"), "origin");
+    char *text = map_history_write_ended(&map->history, origin) ? json_dumps(begin, JSON_COMPACT) : NULL;
     self->out_of_memory |= text == NULL;
     if (text != NULL)
         put_block(self, BACKUP_BEGIN, text, strlen(text), 0);

@@ -23,11 +23,23 @@ static uint64_t next_time(const struct edit *edit)
     return edit->change->time > last ? edit->change->time : last + 1;
 }
 
+static struct map_ended ended_with(const struct map_history *history)
+{
+    const bool restored = history->restore.first[0] != '\0' && history->restore.current[0] == '\0';
+    struct map_ended ended = {
+        .ids = {history->id}, .count = 1, .restore = restored ? history->restore : history->ended.restore};
+    for (; ended.count <= history->ended.count && ended.count < MAP_ENDED_MAX; ended.count++)
+        ended.ids[ended.count] = history->ended.ids[ended.count - 1];
+    return ended;
+}
+
 void change__history_start(struct edit *edit, enum map_history_cause cause)
 {
     uint64_t id = next_time(edit);
+    const bool continues = cause == MAP_HISTORY_RECOVERED && edit->next->level >= MAP_IMAGE_LEVEL;
+    const struct map_ended ended = continues ? ended_with(&edit->next->history) : (struct map_ended){0};
     map_history_clear(&edit->next->history);
-    edit->next->history = (struct map_history){.id = id, .cause = cause};
+    edit->next->history = (struct map_history){.id = id, .cause = cause, .ended = ended};
 }
 
 static bool read_backup_id(const struct edit *edit, const char *name, char out[MAP_BACKUP_ID_BYTES])

@@ -135,6 +135,18 @@ static bool write_restore(const struct map_restore *restore, json_t *history)
            set_time(item, "known_ns", restore->known_ns);
 }
 
+bool map_history_write_ended(const struct map_history *self, json_t *document)
+{
+    if (self->ended.count == 0)
+        return true;
+    json_t *item = json_pack("{s:[]}", "ids");
+    bool good = json_object_set_new(document, "ended", item) == 0 && write_restore(&self->ended.restore, item);
+    for (size_t i = 0; good && i < self->ended.count; i++)
+        good = json_array_append_new(json_object_get(item, "ids"),
+                                     json_sprintf("%llu", (unsigned long long)self->ended.ids[i])) == 0;
+    return good;
+}
+
 bool map__write_history(const struct map *self, json_t *document)
 {
     const struct map_history *history = &self->history;
@@ -145,7 +157,8 @@ bool map__write_history(const struct map *self, json_t *document)
         return good;
     json_t *item = json_pack("{s:s, s:[]}", "cause", map_history_cause_name(history->cause), "removals");
     good = json_object_set_new(document, "history", item) == 0 && set_time(item, "id", history->id) &&
-           set_time(item, "forgotten_ns", history->forgotten_ns) && write_restore(&history->restore, item);
+           set_time(item, "forgotten_ns", history->forgotten_ns) && write_restore(&history->restore, item) &&
+           map_history_write_ended(history, item);
     for (size_t i = 0; good && i < history->removal_count; i++) {
         json_t *removal = json_pack("{s:s}", "prefix", history->removals[i].prefix);
         good = json_array_append_new(json_object_get(item, "removals"), removal) == 0 &&
@@ -200,9 +213,9 @@ static bool read_backup_id(const json_t *item, const char *name, char out[MAP_BA
     return true;
 }
 
-static enum sluice_status read_restore(const struct map__reading *reading, const json_t *item)
+static enum sluice_status read_restore(const struct map__reading *reading, const json_t *item,
+                                       struct map_restore *restore)
 {
-    struct map_restore *restore = &reading->map->history.restore;
     if (item == NULL)
         return SLUICE_OK;
     if (!read_backup_id(item, "first", restore->first) || restore->first[0] == '\0' ||
@@ -210,6 +223,17 @@ static enum sluice_status read_restore(const struct map__reading *reading, const
         return map__refuse(reading, "cluster map: a restore needs the backups \"first\", \"current\" and \"last\"");
     const enum sluice_status status = read_time(reading, item, "until_ns", &restore->until_ns);
     return status == SLUICE_OK ? read_time(reading, item, "known_ns", &restore->known_ns) : status;
+}
+
+static enum sluice_status read_ended(const struct map__reading *reading, const json_t *item)
+{
+    struct map_ended *ended = &reading->map->history.ended;
+    const json_t *ids = json_object_get(item, "ids");
+    for (; ended->count < json_array_size(ids); ended->count++)
+        if (ended->count == MAP_ENDED_MAX ||
+            !map__read_number(json_array_get(ids, ended->count), &ended->ids[ended->count]))
+            return map__refuse(reading, "cluster map: the ended histories are not a list of IDs");
+    return read_restore(reading, json_object_get(item, "restore"), &ended->restore);
 }
 
 enum sluice_status map__read_history(const struct map__reading *reading, const json_t *document)
@@ -230,6 +254,8 @@ enum sluice_status map__read_history(const struct map__reading *reading, const j
     if (status == SLUICE_OK && (history->id == 0) != (history->cause == MAP_HISTORY_ORIGINAL))
         status = map__refuse(reading, "cluster map: the history's \"id\" does not match its \"cause\"");
     if (status == SLUICE_OK)
-        status = read_restore(reading, json_object_get(item, "restore"));
+        status = read_restore(reading, json_object_get(item, "restore"), &history->restore);
+    if (status == SLUICE_OK)
+        status = read_ended(reading, json_object_get(item, "ended"));
     return status == SLUICE_OK ? read_removals(reading, item) : status;
 }

@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct json_t;
 struct map;
 
 /* When the list is full, the older half is replaced by `forgotten_ns`. */
@@ -37,6 +38,14 @@ struct map_restore {
     uint64_t known_ns; /* not 0: the restore went back in time, and this is the time of its folder's latest backup */
 };
 
+#define MAP_ENDED_MAX 8u
+/* What forced recoveries in a row have ended, so that the store keeps its folder of backups. */
+struct map_ended {
+    uint64_t ids[MAP_ENDED_MAX]; /* of the histories, the latest first */
+    size_t count;                /* 0: this history follows no recovery, or one of an earlier release */
+    struct map_restore restore;  /* the finished restore with which the first of them began, if any */
+};
+
 struct map_history {
     uint64_t id;
     enum map_history_cause cause;
@@ -44,6 +53,7 @@ struct map_history {
     size_t removal_count;
     uint64_t forgotten_ns; /* any pool may have been removed up to this time; 0: the list is complete */
     struct map_restore restore;
+    struct map_ended ended;
 };
 
 /* The history of one key, for ETags: within it, a version number and shard epoch stand for one value. It is 0 until a
@@ -69,6 +79,8 @@ uint64_t map_history_removed_at(const struct map *self, const char *prefix, size
 const char *map_history_cause_name(enum map_history_cause cause);
 /* For error messages, such as "the store was restored from a backup". */
 const char *map_history_cause_text(enum map_history_cause cause);
+/* Adds the member "ended" to a document, if there is any. False: no memory. */
+bool map_history_write_ended(const struct map_history *self, struct json_t *document);
 /* Frees what it points to and zeroes it. */
 void map_history_clear(struct map_history *self);
 

@@ -445,9 +445,10 @@ static json_t *origin_of(json_t *state)
     const char *cause = "", *first = "", *current = "";
     (void)json_unpack(state, "{s:s, s:{s:s, s:s}}", "cause", &cause, "restore", "first", &first, "current", &current);
     const bool restored = first[0] != '\0' && current[0] == '\0';
-    return json_pack("{s:s, s:s*, s:O*}", "cause",
+    return json_pack("{s:s, s:s*, s:O*, s:O*}", "cause",
                      json_is_true(json_object_get(state, "recorded")) ? cause : "unrecorded", "restored_from",
-                     restored ? first : NULL, "restore", restored ? json_object_get(state, "restore") : NULL);
+                     restored ? first : NULL, "restore", restored ? json_object_get(state, "restore") : NULL, "ended",
+                     json_object_get(state, "ended"));
 }
 
 static void on_state(void *arg, const struct sluice_answer *answer)
