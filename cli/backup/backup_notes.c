@@ -31,7 +31,9 @@ void backup_notes_take(struct backup_notes *self, const struct cli_common *commo
         cli_complain(common, "%s%s of \"%s\" is not in the backup: its value was corrupt on all replicas",
                      version[0] != '\0' ? "version " : "a version", version, backup_text(note, "key"));
     } else if (backup_note_is(note, "incomplete") || (at != 0 && at < backup_time(note, "until_ns"))) {
-        self->incomplete = true;
+        if (self->incomplete == NULL)
+            self->incomplete = cli_must(json_object());
+        json_object_set_new(self->incomplete, backup_text(note, "pool"), json_true());
         say_once(self, common, note, "may lack objects of that time: their versions were gone before the backup");
     } else if (backup_note_is(note, "lost")) {
         say_once(self, common, note, "lost its memory during the backup, which lacks some or all of its objects");
@@ -61,7 +63,7 @@ void backup_notes_take_end(struct backup_notes *self, const struct cli_common *c
 
 int backup_notes_verdict(const struct backup_notes *self, const struct cli_common *common, const char *what)
 {
-    if (self->unreadable == 0 && !self->incomplete)
+    if (self->unreadable == 0 && self->incomplete == NULL)
         return CLI_OK;
     cli_complain(common, "%s lacks what is listed above, and has everything else", what);
     return self->unreadable > 0 ? CLI_ERROR : CLI_NOT_FOUND;
@@ -70,5 +72,6 @@ int backup_notes_verdict(const struct backup_notes *self, const struct cli_commo
 void backup_notes_free(struct backup_notes *self)
 {
     json_decref(self->said);
-    self->said = NULL;
+    json_decref(self->incomplete);
+    self->said = self->incomplete = NULL;
 }

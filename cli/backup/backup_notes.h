@@ -12,7 +12,7 @@ struct backup_notes {
     json_t *said;          /* the messages that were printed, as keys */
     uint64_t unreadable;   /* versions */
     uint64_t before_image; /* those of earlier images */
-    bool incomplete;       /* a pool lacks objects of the wanted time */
+    json_t *incomplete;    /* as keys, the pools that lack objects of the wanted time; NULL: none */
 };
 
 bool backup_note_is(const json_t *note, const char *kind);

@@ -209,10 +209,26 @@ static int send_block(void *arg, const struct backup_block *block, const struct 
     return code;
 }
 
+/* A key that lacks all its versions up to the restored time leaves no trace, even if it was never deleted. */
+static void presume_incomplete(const struct restore *self, json_t *notes)
+{
+    const uint64_t after = until(self, backup_time(self->chain.file.begin, "at_ns")) + 1;
+    json_t *pools = self->notes.incomplete;
+    for (void *at = json_object_iter(pools); at != NULL; at = json_object_iter_next(pools, at))
+        if (json_is_true(json_object_iter_value(at))) {
+            json_array_append_new(notes,
+                                  cli_must(json_pack("{s:s, s:o, s:[], s:o}", "note", VANISHED_NOTE, "folder",
+                                                     vanished_folder(json_object_iter_key(at)), "except", "time_ns",
+                                                     json_sprintf("%llu", (unsigned long long)after))));
+            json_object_iter_set_new(pools, at, json_false()); /* the chain's later backups lack nothing */
+        }
+}
+
 static int send_presumed_notes(struct restore *self)
 {
     const struct backup_chain *chain = &self->chain;
     json_auto_t *notes = cli_must(vanished_presume(chain->file.begin, chain->gaps));
+    presume_incomplete(self, notes);
     int code = CLI_OK;
     for (size_t i = 0; code == CLI_OK && i < json_array_size(notes); i++) {
         if (!backup_chain_heeds(chain, json_array_get(notes, i)))
@@ -510,7 +526,7 @@ static int conclude(struct restore *self, bool deferred, bool lacks_history)
     const int code = finish_lambdas(self, deferred);
     const int pools = restore_pools_compare(&self->chain, self->begins, &self->site);
     const int inputs = restore_inputs(&self->site, restore_last(self->begins), !self->no_lambdas);
-    if (self->notes.incomplete || self->notes.unreadable > 0)
+    if (self->notes.incomplete != NULL || self->notes.unreadable > 0)
         restore_site_omit(&self->site, "the versions and objects that are named above, also under holds");
     list_lambdas_omitted(self);
     restore_site_print_omitted(&self->site, false);

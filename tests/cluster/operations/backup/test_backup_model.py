@@ -169,8 +169,6 @@ class Site:
                 answer = target.client.get(key, f"?at={version.time}")
                 if answer.status == 200:
                     assert answer.body.decode() == version.value, (key, version)
-                elif answer.status == 404 and self.pool_of(key, backup.pools) in lacking:  # retention left nothing of the key
-                    assert key not in found
                 elif answer.status == 404:  # as in the source, where a new pool has taken over the prefix of a removed key
                     assert self.lossy and version.time < backup.created.get(self.pool_of(key, backup.pools), 0), (key, version)
                 else:

@@ -87,3 +87,18 @@ def test_a_site_file_does_not_repeat_its_backfill_after_a_restore(tmp_path, back
         target.put("weighings/old", "601")
         target.wait_for(lambda: target.client.get("out/weighings/old/2").status == 200, 60, "the lambda does not run")
         assert target.client.get("out/weighings/old/1").headers["Sluice-Version"] == "1"
+
+
+@pytest.mark.parametrize("way", ["image", "copy", "past copy"])
+def test_a_key_that_an_incomplete_pool_lacks_altogether_is_gone_and_not_absent(tmp_path, way):
+    with Store(options=("--history-ms-min", 100)) as source, Store() as target:
+        source.put_pool("short", shards=2, retention={"count": 1})
+        source.put("long/gate", "open")
+        then = source.put("short/gate", "open")["time_ns"]
+        source.put("short/gate", "shut")
+        source.wait_for(lambda: source.client.get("short/gate", f"?at={then}").status == 410, 60, "nothing is removed")
+        source.run("backup", *{"image": [], "copy": [AS_COPY], "past copy": ["--at", then]}[way], tmp_path)
+        done = target.run("restore", "--at", then, tmp_path)
+        assert done.returncode == 3 and b'"short" may lack' in done.stderr, done.stderr
+        assert target.client.get("short/gate", f"?at={then}").status == 410
+        assert [target.client.get(*each).status for each in (["short/gate"], ["long/never", f"?at={then}"])] == [404, 404]
