@@ -9,6 +9,9 @@
  * *renumbered copy*: it takes the preceding version's number and commit timestamp, and is backdated, so that it is
  * never the key's current value. If a hold keeps the preceding version, that one carries the reading instead.
  *
+ * If the listed version is backdated, the backup carries its *tail* instead: the key's current value and all versions
+ * since, under their own numbers.
+ *
  * If that is not enough for the reads at and after the backup's time, a pool with a lateness gets an earlier cut. */
 #ifndef PROTOCOL_RESTORED_ORDER_H
 #define PROTOCOL_RESTORED_ORDER_H

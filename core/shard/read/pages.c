@@ -260,11 +260,62 @@ static bool sparse_visit(void *arg, const struct version *version)
     return more;
 }
 
+/* Lists the key's version `number` as if it were the latest. */
+static enum sluice_status visit_number(struct page *page, struct slice key, uint64_t number)
+{
+    struct version version;
+    const bool with_value = page->with_values && page->visit == page_visit;
+    const enum sluice_status status = versions_by_version(page->replica->versions, key, number, with_value, &version);
+    if (status != SLUICE_OK)
+        return status;
+    page->latest = &version;
+    (void)page->visit(page, &version);
+    page->latest = NULL;
+    version_release(&version);
+    return page->status;
+}
+
+/* Appends a key's current value and the backdated versions after it, or none of them. NOT_FOUND: see
+ * versions_find_tail. */
+static enum sluice_status append_tail(struct page *page, const struct version *latest)
+{
+    struct versions *versions = page->replica->versions;
+    const struct slice key = {latest->key, latest->key_size};
+    const size_t start = page->body.size;
+    const uint32_t left = page->left;
+    uint64_t number = 0;
+    enum sluice_status status = versions_find_tail(versions, latest, &number);
+    if (status == SLUICE_OK)
+        status = visit_number(page, key, number);
+    while (status == SLUICE_OK && !page->more && page->body.size > start && number++ < latest->version) {
+        struct version version;
+        status = versions_by_version(versions, key, number, page->with_values, &version);
+        if (status != SLUICE_OK)
+            break;
+        status = append_tagged(page, &version, order_tag(ORDER_UNKNOWN));
+        version_release(&version);
+        page->more = start > 0 && page->body.size > WIRE_PAGE_BYTES;
+    }
+    const bool too_large = page->body.size > WIRE_BODY_BYTES_MAX && !page->more;
+    if (status != SLUICE_OK || page->more || too_large) {
+        page->body.size = start;
+        page->left = left;
+    }
+    /* A corrupt row must not keep the current value out of the backup. */
+    return too_large || status == SLUICE_CORRUPT ? SLUICE_NOT_FOUND : status;
+}
+
 /* For listings by commit timestamp. */
 static bool current_visit(void *arg, const struct version *latest)
 {
     struct page *page = arg;
     struct version current;
+    if (page->carries && !page->replaced_only && version_is_backdated(latest)) {
+        page->status = append_tail(page, latest);
+        if (page->status != SLUICE_NOT_FOUND)
+            return page->status == SLUICE_OK && !page->more;
+        page->status = SLUICE_OK;
+    }
     page->latest = latest;
     const bool backs_up = page->query->skips_purged;
     const bool with_value = page->with_values && page->visit == page_visit;

@@ -57,7 +57,8 @@ enum sluice_status versions_shown(struct versions *self, struct slice key, const
 /* Replaces a version that has been read by what reads show. On failure, `version` is released. */
 enum sluice_status versions_to_current(struct versions *self, struct slice key, bool with_value,
                                        struct version *version) SLUICE_MUST_CHECK;
-/* What a backup stores for a backdated version that stands for its key's state: the current value, under that version's
+/* What a backup stores for a backdated version that stands for its key's state, where versions_find_tail does not
+ * apply: the current value, under that version's
  * number, from which the next incremental backup continues. A large value keeps its own number. */
 enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
                                        struct version *out) SLUICE_MUST_CHECK;

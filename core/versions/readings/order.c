@@ -13,6 +13,9 @@
 
 /* An event time that leads by this class, which is over a year, is not worth the history since it was written. */
 #define CLASS_OF_WRONG_CLOCK 55U
+/* A tail fits into one response, beside a carried reading. */
+#define TAIL_VERSIONS_MAX 4096U
+#define TAIL_BYTES_MAX    (WIRE_VALUE_BYTES_MAX / 2)
 
 /* --- Orders --- */
 
@@ -187,6 +190,45 @@ enum sluice_status versions_find_carried(struct versions *self, const struct ver
     if ((listed->flags & VERSION_OBJECT_TIME) == 0 || listed->version == 1)
         return SLUICE_NOT_FOUND;
     const enum sluice_status status = find_carried(self, listed, at, out);
+    if (!is_unavailable(status))
+        return status;
+    return versions_deferred(self) ? SLUICE_AGAIN : SLUICE_NOT_FOUND;
+}
+
+/* --- Tails --- */
+
+static enum sluice_status check_tail(struct versions *self, const struct version *current, uint64_t last)
+{
+    const struct slice key = {current->key, current->key_size};
+    size_t bytes = current->value_size;
+    for (uint64_t number = current->version + 1; number <= last; number++) {
+        struct version version;
+        const enum sluice_status status = versions_by_version(self, key, number, false, &version);
+        if (status != SLUICE_OK)
+            return status;
+        const bool good =
+            version_is_backdated(&version) && large_find(version.content_type, version.content_type_size) == NULL;
+        bytes += wire_record_bytes(key.size, version.content_type_size, version.value_size);
+        version_release(&version);
+        if (!good || bytes > TAIL_BYTES_MAX)
+            return SLUICE_NOT_FOUND;
+    }
+    return SLUICE_OK;
+}
+
+enum sluice_status versions_find_tail(struct versions *self, const struct version *backdated, uint64_t *out)
+{
+    struct version current;
+    enum sluice_status status =
+        versions_shown(self, (struct slice){backdated->key, backdated->key_size}, backdated, false, &current);
+    if (status == SLUICE_OK) {
+        *out = current.version;
+        const bool good = !version_is_backdated(&current) && current.version < backdated->version &&
+                          backdated->version - current.version <= TAIL_VERSIONS_MAX &&
+                          !retention__holds_between(&self->retention, current.time, backdated->time);
+        status = good ? check_tail(self, &current, backdated->version) : SLUICE_NOT_FOUND;
+        version_release(&current);
+    }
     if (!is_unavailable(status))
         return status;
     return versions_deferred(self) ? SLUICE_AGAIN : SLUICE_NOT_FOUND;

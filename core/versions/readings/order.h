@@ -25,6 +25,12 @@ enum sluice_status versions_find_carried(struct versions *self, const struct ver
                                          struct carried *out) SLUICE_MUST_CHECK;
 bool version_is_renumbered(const struct version *version);
 
+/* For a cut, and a backdated version that is its key's latest there. A key's numbers have no gaps, so the cut needs all
+ * versions from the current value on, to give each its own number. `*out` is the first of them. NOT_FOUND: they are
+ * too many or not all retained, a hold lies among them, or the value is withdrawn; see versions_current_as. */
+enum sluice_status versions_find_tail(struct versions *self, const struct version *backdated,
+                                      uint64_t *out) SLUICE_MUST_CHECK;
+
 /* --- Cuts --- */
 
 /* A backup lists `latest` at `cut`, and has all later versions up to `at`. Could a restored store then read the key by

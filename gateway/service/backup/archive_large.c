@@ -83,7 +83,7 @@ static void ask_chunk(struct archive_writer *self, const struct backup_view *vie
 }
 
 /* Sends the next chunk, or else the records up to the next one that has chunks. A mark does not count carried readings,
- * because retention may remove one before the stream resumes. */
+ * because retention may remove one before the stream resumes. It does count a large current value before its tail. */
 void archive__send_held(struct archive_writer *self)
 {
     struct held_page *page = &self->page;
@@ -95,7 +95,8 @@ void archive__send_held(struct archive_writer *self)
         bool whole = page->chunk == chunks_of(&view), skipped = page->skip > 0;
         page->chunk = whole ? 0 : page->chunk + 1;
         page->offset = whole ? next : page->offset;
-        const bool counts = !archive__is_listing(&self->plan) || !archive__is_carried(&page->records, &view, next);
+        const bool counts = !archive__is_listing(&self->plan) || chunks_of(&view) > 0 ||
+                            !archive__is_carried(&page->records, &view, next);
         page->skip -= skipped && counts;
         counted += !skipped && counts;
         first = skipped ? page->offset : first;
