@@ -1129,7 +1129,7 @@ paths:
         chain of backups; otherwise the answer is 409 and nothing is written. Both steps start a new history, which
         invalidates ETags and cursors. Without steps, the first block of each backup does so.
       parameters:
-        - {name: image, in: query, description: A step of the restore of images., schema: {type: string, enum: [begin, blocks, end]}}
+        - {name: image, in: query, description: "A step of the restore of images. `backlog` lists the waiting events of a paused store, for a restore that moves versions.", schema: {type: string, enum: [begin, blocks, end, backlog]}}
         - {name: omit, in: query, description: "With `image=begin`: what to leave out, of `lambdas`, `holds`, `mirrors` and `selectors`, separated by commas.", schema: {type: string}}
         - {name: paused, in: query, description: "With `image=end`: the store serves reads and admins, but runs no lambda and lets nothing age, until `image=end` is sent without this.", schema: {type: boolean, default: false}}
         - {name: cut, in: query, description: "With a block: `cut_ns` of its backup's BEGIN block.", schema: {type: string}}
@@ -1138,7 +1138,7 @@ paths:
         - {name: backup, in: query, description: "The `id` of the run's first backup. Required with `image=begin`, with `step`, and on the blocks between two steps.", schema: {type: string}}
         - {name: since, in: query, description: "With `step=begin`: the `since` of that backup, if it is incremental.", schema: {type: string}}
         - {name: last, in: query, description: "With `step=end`: the `id` of the last backup restored in full, which a later run may continue.", schema: {type: string}}
-        - {name: until, in: query, description: "Required with `step`: the time up to which the run restores.", schema: {type: string}}
+        - {name: until, in: query, description: "Required with `step`: the time up to which the run restores. With `image=backlog`: a time before the image's.", schema: {type: string}}
         - {name: final, in: query, description: "With `step`: refuse a store that was already restored to a time after `until`.", schema: {type: boolean, default: false}}
         - {name: token_id, in: query, description: "Restores this stored token instead of a block; the body is its `record` from the backup. Needs a token from the gateway's token file. `restored` is false if this cluster has revoked it. While the restore of an image is paused, the body `{}` removes the token.", schema: {type: string}}
         - {name: known, in: query, description: "After a restore that went back in time: the time of the latest backup in its folder. The store may then back up to that folder.", schema: {type: string}}
@@ -1156,7 +1156,7 @@ paths:
             Sluice-Time: {description: "A read with this time as `Sluice-After` sees the restored versions, on any gateway and replica.", schema: {$ref: "#/components/schemas/TimeText"}}
           content:
             application/json:
-              schema: {type: object, required: [restored], properties: {restored: {type: boolean}, shards_left: {description: "With `image=end`: the shards whose replicas are still being filled.", type: integer}}}
+              schema: {type: object, required: [restored], properties: {restored: {type: boolean}, shards_left: {description: "With `image=end`: the shards whose replicas are still being filled.", type: integer}, waiting: {description: "With `image=backlog`: the events, by lambda.", type: object}, lost: {description: "With `image=backlog`: why a lambda has further ones, by lambda.", type: object}, fan_ins: {description: "With `image=backlog`: as keys, the state prefixes of the fan-ins that can continue.", type: object}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "422": {$ref: "#/components/responses/Unprocessable"}
         "401": {$ref: "#/components/responses/Unauthenticated"}

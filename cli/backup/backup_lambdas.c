@@ -40,6 +40,7 @@ void backup_lambdas_start(struct backup_lambdas *self, json_t *begin)
     self->parked = cli_must(json_object());
     self->sources = cli_must(json_object());
     self->waiting = cli_must(json_object());
+    self->waiting_ns = backup_time(begin, "at_ns");
     self->fan_ins = cli_must(json_object());
     self->state = cli_must(json_object());
     self->wheels = cli_must(json_object());
@@ -227,6 +228,14 @@ void backup_lambdas_take(struct backup_lambdas *self, const void *body, size_t s
             take_file(self, &view);
         else if (until_ns == 0 || view.record.time <= until_ns)
             take_note(self, &view);
+}
+
+void backup_lambdas_take_backlog(struct backup_lambdas *self, const json_t *backlog, uint64_t at_ns)
+{
+    self->waiting_ns = at_ns;
+    if (json_object_update(self->waiting, json_object_get(backlog, "waiting")) != 0 ||
+        json_object_update(self->fan_ins, json_object_get(backlog, "fan_ins")) != 0)
+        cli_must(NULL);
 }
 
 json_t *backup_lambdas_list(const struct backup_lambdas *self, const char *name)

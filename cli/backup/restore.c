@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/backup/backup_owner.h"
+#include "cli/backup/image/backlog.h"
 #include "cli/backup/image/restore.h"
 #include "cli/backup/restore.h"
 #include "cli/backup/restore_keys.h"
@@ -24,14 +25,15 @@ enum {
     OPTION_NO_HOLDS,
     OPTION_NO_TOKENS,
     OPTION_NO_MIRRORS,
-    OPTION_NO_INPUTS
+    OPTION_NO_INPUTS,
+    OPTION_SKIP_BACKLOG
 };
 
 struct restore {
     struct cli_common common;
     char at_text[CLI_TIME_BYTES];
     uint64_t at; /* 0: everything */
-    bool no_lambdas, only_lambdas, no_selectors;
+    bool no_lambdas, only_lambdas, no_selectors, skip_backlog;
     char **paths;
     size_t path_count;
 
@@ -63,6 +65,7 @@ static const struct argp_option restore_options[] = {
     {"no-tokens", OPTION_NO_TOKENS, NULL, 0, "Leave out the stored tokens", 0},
     {"no-mirrors", OPTION_NO_MIRRORS, NULL, 0, "Leave out the mirrors", 0},
     {"no-inputs", OPTION_NO_INPUTS, NULL, 0, "Leave out inputs and expectations, so that no silence is reported", 0},
+    {"skip-backlog", OPTION_SKIP_BACKLOG, NULL, 0, "Go on without the waiting events that cannot be restored", 0},
     {0},
 };
 
@@ -93,6 +96,9 @@ static error_t parse_restore(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_NO_INPUTS:
         self->site.no_inputs = true;
+        return 0;
+    case OPTION_SKIP_BACKLOG:
+        self->skip_backlog = true;
         return 0;
     case ARGP_KEY_ARGS:
         self->paths = state->argv + state->next;
@@ -450,20 +456,6 @@ static int install_lambdas(struct restore *self)
     return code;
 }
 
-static void list_backlog(struct restore_site *site, const json_t *lambda)
-{
-    const json_int_t count = json_integer_value(json_object_get(lambda, "queued"));
-    const uint64_t oldest_ns = backup_time(lambda, "oldest_ns");
-    char oldest[CLOCK_TEXT_BYTES];
-    clock_format_rfc3339(oldest_ns, oldest);
-    if (oldest_ns == 0)
-        restore_site_omit(site, "the backlog of the lambda %s, which was behind or did not run",
-                          backup_text(lambda, "name"));
-    else if (site->at == 0 || oldest_ns <= site->at)
-        restore_site_omit(site, "up to %lld waiting event%s of the lambda %s, from %s on", (long long)count,
-                          restore_plural((size_t)count), backup_text(lambda, "name"), oldest);
-}
-
 static void list_lambdas_omitted(struct restore *self)
 {
     const json_t *lambdas = backup_lambdas_list(chosen_lambdas(self), "lambdas");
@@ -475,6 +467,10 @@ static void list_lambdas_omitted(struct restore *self)
                                        "writes that were refused or not applied yet");
         return;
     }
+    if (self->images.versions.backlog != NULL) {
+        image_backlog_list_lost(&self->site, self->images.versions.backlog);
+        return;
+    }
     if (backup_lambdas_list(chosen_lambdas(self), "waiting") != NULL &&
         (self->at == 0 || self->at == backup_time(chosen_lambdas(self)->begin, "at_ns"))) {
         json_auto_t *omitted = backup_lambdas_omitted(chosen_lambdas(self));
@@ -483,7 +479,8 @@ static void list_lambdas_omitted(struct restore *self)
         return;
     }
     for (size_t i = 0; i < json_array_size(waiting); i++)
-        list_backlog(&self->site, json_array_get(waiting, i));
+        restore_site_omit(&self->site, "the backlog of the lambda %s, which was behind or did not run",
+                          backup_text(json_array_get(waiting, i), "name"));
     if (json_array_size(lambdas) > 0 && self->at != 0 && self->at < backup_time(chosen_lambdas(self)->begin, "at_ns"))
         restore_site_omit(&self->site, "any events that waited at the restored time, and ran before the next backup");
     if (json_array_size(lambdas) > 0)
@@ -599,6 +596,9 @@ static int restore(struct restore *self)
     if (code == CLI_OK)
         code = take_blocks(self);
     backup_progress(&self->progress, true);
+    if (code == CLI_OK && self->images.versions.backlog != NULL)
+        backup_lambdas_take_backlog(chosen_lambdas(self) == &self->earlier ? &self->earlier : &self->lambdas,
+                                    self->images.versions.backlog, until(self, self->last_at));
     self->chain.has_waiting = json_object_size(chosen_lambdas(self)->waiting) > 0;
     if (code == CLI_OK && !self->only_lambdas)
         code = end_run(self, true);
@@ -662,7 +662,7 @@ int cli_restore(int argc, char **argv)
             "unless it holds an earlier part of the same restore: after an interruption, run the same command "
             "again. The token needs the admin role. --timeout applies to each request (default: 60 seconds).\n"
             "With --only-lambdas, an --at between two backups, or a store whose pools differ from the backup's, the "
-            "command moves versions instead, without waiting events and causes. It then needs at least twice the size "
+            "command moves versions instead, without their causes. It then needs at least twice the size "
             "of the backups in $TMPDIR or /var/tmp.\n" CLI_TIME_DOC "Examples:\n"
             "  sluice restore /backups/farm\n"
             "  sluice restore --at 2026-11-23T02:40:00Z /backups/farm\n"
@@ -683,7 +683,8 @@ int cli_restore(int argc, char **argv)
     self.images = (struct restore_images){.site = &self.site,
                                           .no_lambdas = self.no_lambdas,
                                           .only_lambdas = self.only_lambdas,
-                                          .no_selectors = self.no_selectors};
+                                          .no_selectors = self.no_selectors,
+                                          .skip_backlog = self.skip_backlog};
     int code = !piped                       ? restore_files(&self, self.paths, self.path_count)
                : restore_images_are_piped() ? restore_images_piped(&self.images)
                                             : restore(&self);

@@ -43,9 +43,9 @@ static long post_page(const struct restore_site *site, json_t *page)
 static long send_page(const struct restore_site *site, const struct backup_lambdas *backup, const char *name,
                       size_t first, json_t *events)
 {
-    json_auto_t *page = cli_must(json_pack("{s:s, s:I, s:I, s:O}", "lambda", name, "at_ns",
-                                           (json_int_t)backup_time(backup->begin, "at_ns"), "first", (json_int_t)first,
-                                           "events", events));
+    json_auto_t *page =
+        cli_must(json_pack("{s:s, s:I, s:I, s:O}", "lambda", name, "at_ns", (json_int_t)backup->waiting_ns, "first",
+                           (json_int_t)first, "events", events));
     return post_page(site, page);
 }
 
@@ -123,9 +123,9 @@ static bool store_old_events(struct restore_site *site, const struct backup_lamb
     }
     if (json_array_size(ends) == 0 && json_array_size(parked) == 0)
         return true;
-    json_auto_t *page = cli_must(json_pack("{s:s, s:I, s:i, s:[], s:O, s:O}", "lambda", "", "at_ns",
-                                           (json_int_t)backup_time(backup->begin, "at_ns"), "first", 0, "events",
-                                           "backfill_ends", ends, "parked_origins", parked));
+    json_auto_t *page =
+        cli_must(json_pack("{s:s, s:I, s:i, s:[], s:O, s:O}", "lambda", "", "at_ns", (json_int_t)backup->waiting_ns,
+                           "first", 0, "events", "backfill_ends", ends, "parked_origins", parked));
     const long status = post_page(site, page);
     return status == 200 || status == 409;
 }
@@ -204,7 +204,8 @@ int restore_waiting(struct restore_site *site, const struct backup_lambdas *back
         else if (status == 404 || status == 409)
             cli_complain(site->common, "left out %zu waiting event%s of the lambda %s: %s", count,
                          restore_plural(count), name,
-                         status == 404 ? "it is not installed" : "this store was not restored from that backup");
+                         status == 404 ? "it is not installed"
+                                       : "this store has them already, or was not restored from that backup");
         else
             return CLI_ERROR;
     }

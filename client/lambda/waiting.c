@@ -10,77 +10,26 @@
 #include "client/objects/objects__.h"
 #include "protocol/lambda/restored.h"
 
-struct count_job {
-    struct job job;
-    struct ask ask;
-    struct waiting_request request;
-    size_t lambda, shard; /* indexes in the map */
-    struct waiting_count sum;
-    json_t *lambdas;
-};
-
-static void count_deinit(struct job *job)
+void sluice__waiting_ask(struct sluice_client *client, const struct sluice_call *call, uint32_t shard, json_t *request,
+                         sluice_done done, void *arg)
 {
-    struct count_job *self = (struct count_job *)job;
-    ask__cancel(&self->ask);
-    json_decref(self->lambdas);
-}
-
-static void count_next(struct job *job);
-
-static void on_count(struct ask *ask, const struct reply *reply)
-{
-    struct count_job *self = ask->owner;
-    struct waiting_count count;
-    if (reply->status != SLUICE_OK || reply->body_size != sizeof(count)) {
-        job__fail(&self->job, reply->status != SLUICE_OK ? reply->status : SLUICE_INTERNAL, reply->detail);
-        return;
-    }
-    memcpy(&count, reply->body, sizeof(count));
-    if (count.events > 0 && (self->sum.events == 0 || count.oldest_ns < self->sum.oldest_ns))
-        self->sum.oldest_ns = count.oldest_ns;
-    self->sum.events += count.events;
-    self->request.from = count.next;
-    self->shard += count.next == 0;
-    count_next(&self->job);
-}
-
-static void count_next(struct job *job)
-{
-    struct count_job *self = (struct count_job *)job;
-    const struct map *map = job->client->map;
-    if (self->shard >= map->shard_count && self->lambda < map->lambda_count) {
-        if (json_array_append_new(self->lambdas,
-                                  json_pack("{s:s, s:I, s:o}", "name", map->lambdas[self->lambda++].name, "queued",
-                                            (json_int_t)self->sum.events, "oldest_ns",
-                                            json_sprintf("%llu", (unsigned long long)self->sum.oldest_ns))) != 0) {
-            job__fail(job, SLUICE_MEMORY, sluice_status_text(SLUICE_MEMORY));
-            return;
-        }
-        self->sum = (struct waiting_count){0};
-        self->shard = 0;
-    }
-    if (self->lambda >= map->lambda_count || map->shard_count == 0) {
-        job__answer_document(job, json_pack("{s:O}", "lambdas", self->lambdas));
-        return;
-    }
-    self->request.lambda = self->lambda;
-    job__ask(job, &self->ask, (enum wire_type)WIRE_WAITING_COUNT, on_count);
-    self->ask.target = ASK_SHARD;
-    self->ask.shard = map->shards[self->shard].id;
-    self->ask.flags |= WIRE_FLAG_ADMIN;
-    self->ask.body = &self->request;
-    self->ask.body_size = sizeof(self->request);
-    ask__start(&self->ask);
-}
-
-void sluice__waiting_count(struct sluice_client *client, const struct sluice_call *call, sluice_done done, void *arg)
-{
-    struct count_job *self = job__create(client, sizeof(*self), call, done, arg, count_deinit);
+    json_auto_t *taken = request;
+    struct single_job *self = job__single(client, call, done, arg);
     if (self == NULL)
         return;
-    self->lambdas = json_array();
-    job__later(&self->job, count_next);
+    char *text = json_dumps(taken, JSON_COMPACT);
+    self->owned = (void *)text;
+    if (text == NULL) {
+        job__refuse(&self->job, SLUICE_MEMORY, "no memory for the request");
+        return;
+    }
+    job__ask(&self->job, &self->ask, (enum wire_type)WIRE_WAITING, job__pass_reply);
+    self->ask.target = ASK_SHARD;
+    self->ask.shard = shard;
+    self->ask.flags |= WIRE_FLAG_ADMIN;
+    self->ask.body = text;
+    self->ask.body_size = strlen(text);
+    ask__start(&self->ask);
 }
 
 struct resume_job {
@@ -258,6 +207,8 @@ static void resume_go(struct job *job)
                    lambda != NULL ? map_lambda_first_name(lambda) : "");
     if (map->history.restore.until_ns != (uint64_t)self->at)
         job__fail(job, SLUICE_CONFLICT, "this store was not restored to the time of these events' backup");
+    else if (map->image.at_ns == (uint64_t)self->at && (map->image.omitted & MAP_IMAGE_LAMBDAS) == 0)
+        job__fail(job, SLUICE_CONFLICT, "this store has these events already, from the image of that time");
     else if (self->ends != NULL)
         write_ends(self);
     else if (lambda == NULL)

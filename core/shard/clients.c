@@ -6,8 +6,8 @@
 #include "core/shard/image/image__.h"
 #include "core/shard/machine/machine_runs.h"
 #include "core/shard/read/read__.h"
-#include "core/shard/retention/missed.h"
 #include "core/shard/retention/pins.h"
+#include "core/shard/retention/waiting.h"
 #include "core/shard/write/lateness.h"
 #include "core/shard/write/quota.h"
 #include "core/shard/write/write__.h"
@@ -137,8 +137,8 @@ static void dispatch(struct host *self, void *link, const struct wire_header *he
     case WIRE_IMAGE_READ:
         image__serve(replica, link, header, body);
         break;
-    case WIRE_WAITING_COUNT:
-        missed__serve_count(replica, link, header, body);
+    case WIRE_WAITING:
+        waiting__serve(replica, link, header, body);
         break;
     case WIRE_PINS:
         pins__serve(replica, link, header);

@@ -201,7 +201,7 @@ const struct operation operation_table[] = {
                          {QUERY("last", TEXT), .field = ""}, {QUERY("until", TIME), .field = ""},
                          {QUERY("final", FLAG), .field = ""}, {QUERY("token_id", TEXT), .field = ""},
                          {QUERY("waiting", FLAG), .field = ""}, {QUERY("known", TIME), .field = ""},
-                         {QUERY("image", CHOICE), .choices = {"begin", "blocks", "end"}, .field = ""},
+                         {QUERY("image", CHOICE), .choices = {"begin", "blocks", "end", "backlog"}, .field = ""},
                          {QUERY("omit", TEXT), .field = ""}, {QUERY("paused", FLAG), .field = ""}, VALUE)},
 
     /* Pools and holds */

@@ -42,7 +42,7 @@ struct parameter {
     enum parameter_type type;
     bool required;
     uint64_t low, high;
-    const char *choices[4]; /* ends with NULL */
+    const char *choices[5]; /* ends with NULL */
     const char *hint;       /* added to the error message; NULL: none */
     const char *field;      /* the gRPC field, if its name differs; "": gRPC has no use for it */
 };

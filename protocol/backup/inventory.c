@@ -61,9 +61,8 @@ static json_t *waiting_of(const json_t *lambdas)
         const bool stopped =
             (state == NULL || strcmp(state, "active") != 0) && json_array_size(json_object_get(lambda, "watches")) > 0;
         if ((queued > 0 || stopped) &&
-            json_array_append_new(waiting,
-                                  json_pack("{s:O*, s:I, s:O*}", "name", json_object_get(lambda, "name"), "queued",
-                                            queued, "oldest_ns", json_object_get(lambda, "oldest_ns"))) != 0)
+            json_array_append_new(
+                waiting, json_pack("{s:O*, s:I}", "name", json_object_get(lambda, "name"), "queued", queued)) != 0)
             return NULL;
     }
     return json_incref(waiting);

@@ -5,8 +5,7 @@
  * - inputs: "name", "kind" and "every_ms" of the sensors that are dismissed, and of the other inputs that are not
  * - mirrors: "name"; if they are wanted, all of its status
  * - tokens: their number; if they are wanted, the "id" of each and its "record", which has the hash
- * - waiting: "name" and "queued" of each lambda that had unfinished events or was disabled; with "oldest_ns",
- *   they were counted in the log, and there are no others
+ * - waiting: "name" and "queued" of each lambda that had unfinished events or was disabled
  *
  * This file decides what it has, and the gateway fetches the lists. */
 #ifndef PROTOCOL_INVENTORY_H

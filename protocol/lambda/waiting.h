@@ -1,5 +1,5 @@
-/* The events that were waiting for lambdas in a backup of 0.6.0 or 0.7.0; see docs/design/lambdas.md. Those releases
- * found them with requests of type 44, so that number must not be used again.
+/* The events that a restore of versions queues for lambdas; see docs/design/lambdas.md. A backup of 0.6.0 or 0.7.0
+ * lists them. Those releases found them with requests of type 44, so that number must not be used again.
  *
  * A waiting event has the JSON of a parked one (parked.h), and optional members. `outbox`, in hexadecimal, replaces
  * the run. `sent` is the number of the run's first effects that the backup already has. With `yields`, its writes
@@ -11,22 +11,25 @@
 #include <stdint.h>
 #include <string.h>
 
-/* A type of core RPC, to a shard's leader in a store that a restore has paused. It counts the events that a lambda has
- * not recorded as finished. The body is a waiting_request, and the reply a waiting_count. */
-#define WIRE_WAITING_COUNT 45
+/* A type of core RPC: a JSON request to a shard's leader, in a store that a restore has paused. It needs admin. By its
+ * member `ask`, the response has:
+ *
+ *   runs    `runs`: for each record of a ledger and each outbox, [client, sequence, flags, revision of the outbox,
+ *           number of the run's effects, key tag].
+ *   late    `feeds`: by ID, the first revision whose event has an effect after the time `until`.
+ *   events  `events`: those of `lambda`, or of its `backfill` with this start, from the cursor up to `until`. Each has
+ * its `number`, and `skips` if it supersedes its key's earlier ones. Also the ID of their `feed`, its `cursor`, its
+ * `checkpoint` in hexadecimal, and the `last` revision up to `until`. `unlisted`: there may be others. outbox  The
+ * `outbox` of the revision `from`, and the `key` of its first write; nothing if it is too large.
+ *
+ * A response with `next` is continued by a request with that as its `from`. */
+#define WIRE_WAITING 45
 
-struct waiting_request {
-    uint64_t lambda; /* its index in the map, which a paused store keeps */
-    uint64_t from;   /* 0, or the `next` of the previous reply */
-};
-_Static_assert(sizeof(struct waiting_request) == 16, "frozen layout");
+#define WAITING_COMMITS 1U
+#define WAITING_COVERS  2U
 
-struct waiting_count {
-    uint64_t events;
-    uint64_t oldest_ns; /* of those */
-    uint64_t next;      /* 0: there are no more */
-};
-_Static_assert(sizeof(struct waiting_count) == 24, "frozen layout");
+#define WAITING_OUTBOX_BYTES_MAX (16U << 20)
+#define WAITING_EVENTS_MAX       100000U /* of one lambda */
 
 /* The key of LAMBDAS records in a backup. Each has lines of JSON: events with their `lambda`. */
 #define WAITING_RECORD_KEY "_sluice/waiting"

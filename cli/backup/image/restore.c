@@ -65,14 +65,15 @@ static int finish(const struct restore_images *self, struct image_load *load, in
 static int extract_versions(struct restore_images *self, const struct image_chain *chain, const char *reason)
 {
     cli_complain(self->site->common,
-                 "%s, so this restore moves versions, through a temporary store in %s. It carries objects and "
-                 "definitions, but no work in progress: no waiting events, and no causes or records of runs",
+                 "%s, so this restore moves versions, through a temporary store in %s. It carries objects, "
+                 "definitions and waiting events, but no causes or records of runs",
                  reason, temporary_folder());
     self->versions = (struct image_versions){.common = self->site->common,
                                              .scratch = &self->scratch,
                                              .at = self->site->at,
                                              .objects = !self->only_lambdas,
-                                             .lambdas = !self->no_lambdas};
+                                             .lambdas = !self->no_lambdas,
+                                             .skip_backlog = self->skip_backlog};
     const int code = image_versions_extract(&self->versions, chain);
     return code == CLI_OK ? code : refused(self, code);
 }

@@ -8,7 +8,7 @@
 /* Set the first members and zero the rest. */
 struct restore_images {
     struct restore_site *site; /* has the store, the time and the other options */
-    bool no_lambdas, only_lambdas, no_selectors;
+    bool no_lambdas, only_lambdas, no_selectors, skip_backlog;
 
     /* If the store needs versions, a call that succeeds has only set `versions.copy`, which the caller restores. */
     struct image_versions versions;

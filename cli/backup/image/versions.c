@@ -8,6 +8,7 @@
 #include "cli/backup/backup_chain.h"
 #include "cli/backup/backup_lambdas.h"
 #include "cli/backup/backup_site.h"
+#include "cli/backup/image/backlog.h"
 #include "cli/backup/image/earlier_run.h"
 #include "cli/backup/image/load.h"
 #include "cli/common/http.h"
@@ -26,6 +27,8 @@ struct download {
     FILE *out;
     struct backup_stream stream;
     struct backup_lambdas lambdas;
+    json_t *backlog; /* not NULL: the time to restore is `at`, before the copy's */
+    uint64_t at;
     struct backup_progress progress;
     bool ended;
 };
@@ -92,6 +95,8 @@ static bool take_block(void *arg, const struct backup_block *block, const uint8_
     char id[BACKUP_ID_TEXT_BYTES];
     if (block->kind == BACKUP_LAMBDAS)
         backup_lambdas_take(&self->lambdas, body, block->body_size, 0);
+    if (block->kind == BACKUP_LAMBDAS && self->backlog != NULL)
+        image_backlog_take_state(self->backlog, body, block->body_size, self->at);
     if (block->kind != BACKUP_BEGIN)
         return write_block(self, block, body, block->body_size);
     json_auto_t *begin = cli_must(json_loadb((const char *)body, block->body_size, 0, NULL));
@@ -154,15 +159,17 @@ static int fill_store(const struct cli_common *store, const struct image_chain *
 /* Makes a copy as of the chain's first `length` images, and leaves the store running. Its clock starts at `now_ns`, or
  * at the images' time if that is later. `empty`, unless NULL, gets the image of the store before the copy.
  * `uploaded_ns` gets the time of the newest lambda. */
-static int copy_images(const struct image_versions *self, const struct image_chain *chain, size_t length,
-                       uint64_t now_ns, const char *empty, uint64_t *uploaded_ns)
+static int copy_images(struct image_versions *self, const struct image_chain *chain, size_t length, uint64_t now_ns,
+                       const char *empty, uint64_t *uploaded_ns)
 {
     const json_t *facts = chain->images[length - 1].facts;
     const bool is_last = length == chain->length;
-    const bool history = is_last && (self->objects || (self->at != 0 && self->at < backup_time(facts, "at_ns")));
+    const bool between = self->at != 0 && self->at < backup_time(facts, "at_ns");
+    const bool history = is_last && (self->objects || between);
     struct download copy = {.common = &self->scratch->store,
                             .map = json_object_get(facts, "map"),
                             .chain = chain,
+                            .at = self->at,
                             .progress.verb = "copied"};
     struct bytes query = {0};
     memcpy(copy.id, chain->images[0].first.data + offsetof(struct backup_block, id), sizeof(copy.id));
@@ -175,6 +182,9 @@ static int copy_images(const struct image_versions *self, const struct image_cha
         code = download(&(struct download){.common = copy.common}, empty, "/v1/backup", on_image_data);
     if (code == CLI_OK)
         code = fill_store(copy.common, chain, length);
+    if (code == CLI_OK && is_last && self->lambdas)
+        code = image_backlog_fetch(copy.common, self->at, &self->backlog);
+    copy.backlog = is_last && between ? self->backlog : NULL;
     if (code == CLI_OK) {
         code = download(&copy, is_last ? self->copy : self->earlier, cli_text(&query), on_data);
         backup_progress(&copy.progress, true);
@@ -192,7 +202,7 @@ static int copy_images(const struct image_versions *self, const struct image_cha
     return code == CLI_OK ? CLI_OK : CLI_ERROR;
 }
 
-static int copy_chain(const struct image_versions *self, const struct image_chain *chain, uint64_t *uploaded_ns)
+static int copy_chain(struct image_versions *self, const struct image_chain *chain, uint64_t *uploaded_ns)
 {
     bool continues = false;
     uint64_t target_ns = 0;
@@ -201,6 +211,8 @@ static int copy_chain(const struct image_versions *self, const struct image_chai
     /* The target refuses an image from its own future, and this machine's clock may be ahead. */
     if (code == CLI_OK)
         code = copy_images(self, chain, chain->length, continues ? target_ns : clock_realtime_ns(), empty, uploaded_ns);
+    if (code == CLI_OK && self->objects && !self->skip_backlog)
+        code = image_backlog_check(self->common, self->backlog);
     if (code == CLI_OK && continues)
         code = earlier_run_discard(self->common, backup_text(chain->images[0].facts, "id"), empty);
     if (code == CLI_OK && continues)
@@ -251,4 +263,5 @@ void image_versions_free(struct image_versions *self)
 {
     free(self->copy);
     free(self->earlier);
+    json_decref(self->backlog);
 }

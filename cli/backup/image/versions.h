@@ -12,6 +12,9 @@ struct image_versions {
     struct scratch *scratch;
     uint64_t at; /* the time to restore; 0: that of the last image */
     bool objects, lambdas;
+    bool skip_backlog; /* go on without the waiting events that cannot be restored */
+
+    json_t *backlog; /* see backlog.h; NULL without `lambdas` */
 
     /* Files in the scratch folder, which have the ID of the chain's full image. */
     char *copy;    /* as of the last image */

@@ -8,6 +8,7 @@
 #include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/refusals.h"
+#include "protocol/lambda/waiting.h"
 
 #define FEED_FACT    'g'
 #define OUTBOX_FACT  'o'
@@ -638,10 +639,23 @@ struct slice machine_outbox(const struct machine *self, uint64_t revision, uint6
     return outbox == NULL ? (struct slice){0} : (struct slice){outbox->data, outbox->name.size};
 }
 
-size_t machine_ledger_records(const struct machine *self)
+void machine_each_mark(const struct machine *self, machine_mark_visitor visit, void *arg)
 {
-    size_t count = 0;
     for (const struct answer *record = self->ledgers.records.oldest; record != NULL; record = record->newer)
-        count++;
-    return count;
+        visit(arg, &(struct machine_mark){.client = record->id[0],
+                                          .sequence = record->id[1],
+                                          .flags = answer_commits(&record->fact) ? WAITING_COMMITS : 0});
+    for (const struct runs_feed *feed = self->runs.feeds; feed != NULL; feed = feed->hh.next) {
+        const uint64_t client = run_own_client(feed->id);
+        if (feed->fact != NULL && feed->fact->covered != 0)
+            visit(arg, &(struct machine_mark){.client = client,
+                                              .sequence = run_sequence(feed->fact->covered, 0),
+                                              .flags = WAITING_COMMITS | WAITING_COVERS});
+        for (const struct runs_outbox *outbox = feed->first; outbox != NULL; outbox = outbox->next)
+            visit(arg, &(struct machine_mark){client,
+                                              run_sequence(outbox->name.event, 0),
+                                              WAITING_COMMITS,
+                                              outbox->name.revision,
+                                              {outbox->data, outbox->name.size}});
+    }
 }

@@ -68,6 +68,15 @@ bool machine_outbox_waits(const struct machine *self, const struct wire_command 
  * `event` is 0: the outbox that the same feed left for that event before. */
 struct slice machine_outbox(const struct machine *self, uint64_t revision, uint64_t event);
 
-size_t machine_ledger_records(const struct machine *self);
+/* Evidence of a run; see protocol/lambda/waiting.h. */
+struct machine_mark {
+    uint64_t client, sequence;
+    uint32_t flags;
+    uint64_t revision;
+    struct slice outbox;
+};
+typedef void (*machine_mark_visitor)(void *arg, const struct machine_mark *mark);
+/* Visits the ledgers' records, the outboxes and each feed's last batch. */
+void machine_each_mark(const struct machine *self, machine_mark_visitor visit, void *arg);
 
 #endif

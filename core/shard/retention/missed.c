@@ -11,22 +11,16 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "core/base/audit.h"
-#include "core/base/crc.h"
 #include "core/shard/common/common__.h"
-#include "core/shard/machine/machine_cursors.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/watch/tally.h"
 #include "core/shard/retention/retention__.h"
 #include "core/versions/rules/events.h"
 #include "core/versions/step.h"
 #include "core/versions/walk/outline.h"
-#include "protocol/lambda/author.h"
-#include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/options/permissions.h"
-#include "protocol/lambda/waiting.h"
 #include "protocol/large.h"
 #include "protocol/map/map.h"
 
@@ -42,7 +36,6 @@ struct subscriber {
     struct host__reader *feed;      /* NULL: it is disabled, is being loaded, or has failed to load */
     const struct map_lambda *entry; /* without a feed */
     struct pattern **patterns;      /* of `entry`, compiled when first needed; NULL where a watch is no pattern */
-    struct run_checkpoint finished; /* events that do not count */
 };
 
 static void drop_unwanted(struct replica *self)
@@ -133,7 +126,6 @@ static uint64_t events_of(const struct replica *self, const struct subscriber *l
         const struct slice key = {view.key, view.operation->key_size};
         struct version version;
         if (number < first || !watches(lambda, key) ||
-            run_checkpoint_covers(lambda->finished, entry->index, crc32c(key.data, key.size)) ||
             versions_here(self->versions, key, 0, entry->time, &version) != SLUICE_OK)
             continue;
         events += version.revision == entry->index && version.operation == number && accepts(lambda, &view, version);
@@ -288,67 +280,4 @@ bool missed__prepare(struct replica *self, uint64_t time)
     }
     drop_unwanted(self);
     return done;
-}
-
-/* ---- Waiting events ---- */
-
-/* A paused store has no clients whom a read from the disk would delay. */
-static enum sluice_status count_page(struct replica *self, struct subscriber *lambda, struct waiting_count *out)
-{
-    const uint64_t until_ns = host__now(self->host) + HOST__PAGE_NS;
-    struct missed__tally place = {.upto = lambda->revision - 1};
-    struct entry entry;
-    enum sluice_status status = compile(lambda) ? SLUICE_OK : SLUICE_MEMORY;
-    while (status == SLUICE_OK && out->next == 0 && (status = next_entry(self, &place, &entry)) == SLUICE_OK) {
-        out->events += events_of(self, lambda, &entry, 0);
-        if (out->events > 0 && out->oldest_ns == 0)
-            out->oldest_ns = entry.time;
-        buf_unref(entry.body);
-        place.upto = entry.index;
-        if (host__now(self->host) > until_ns)
-            out->next = entry.index + 1;
-    }
-    release(lambda);
-    return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
-}
-
-static enum sluice_status count_waiting(struct replica *self, const struct map_lambda *entry, uint64_t from,
-                                        struct waiting_count *out)
-{
-    char name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
-    map_lambda_cursor(entry, NULL, name);
-    const struct slice checkpoint = machine_checkpoint(self->machine, author_feed(name, self->group, self->epoch));
-    struct subscriber lambda = {.name = name,
-                                .registered_ns = map_lambda_after(entry),
-                                .entry = entry,
-                                .finished = run_checkpoint_read(checkpoint.data, checkpoint.size)};
-    const enum sluice_status status =
-        from == 0 ? versions_revision_after(self->versions, lambda.registered_ns, &from) : SLUICE_OK;
-    lambda.revision = MAX(from, host_cursor(self->host, self->group, name) + 1);
-    return status == SLUICE_OK ? count_page(self, &lambda, out) : status;
-}
-
-void missed__serve_count(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body)
-{
-    struct host *host = self->host;
-    const struct map *map = host->env.map == NULL ? NULL : host->env.map(host->env.arg);
-    struct waiting_request request;
-    struct waiting_count count = {0};
-    enum sluice_status status = SLUICE_OK;
-    if (header->body_size != sizeof(request) || (header->flags & WIRE_FLAG_ADMIN) == 0 || map == NULL ||
-        map->image.phase != MAP_IMAGE_PAUSED) {
-        serve__text(host, link, header, SLUICE_INVALID, "only an admin of a paused store can count waiting events");
-        return;
-    }
-    if (!self->leading) {
-        serve__elsewhere(self, link, header->request_id);
-        return;
-    }
-    memcpy(&request, body, sizeof(request));
-    if (request.lambda < map->lambda_count && missed__has_events(self, map, &map->lambdas[request.lambda]))
-        status = count_waiting(self, &map->lambdas[request.lambda], request.from, &count);
-    if (status == SLUICE_OK)
-        host_reply(host, link, header, status, 0, &count, sizeof(count));
-    else
-        serve__text(host, link, header, status, sluice_status_text(status));
 }

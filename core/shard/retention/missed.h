@@ -12,8 +12,6 @@ struct map_lambda;
 bool missed__has_events(const struct replica *self, const struct map *map, const struct map_lambda *entry);
 /* Is there a lambda without a feed that may have events in this shard? True if the map is unknown. */
 bool missed__awaits_feed(const struct replica *self);
-/* Responds to WIRE_WAITING_COUNT: the events that a lambda would miss in a copy of versions. */
-void missed__serve_count(struct replica *self, void *link, const struct wire_header *header, const uint8_t *body);
 void missed__deinit(struct replica *self);
 
 #endif

@@ -1,7 +1,8 @@
-/* POST /v1/restore with `image`: the three steps that restore a chain of images. */
+/* POST /v1/restore with `image`: the steps that restore a chain of images. */
 #include <string.h>
 
 #include "gateway/http/common/stream.h"
+#include "gateway/service/backup/backlog.h"
 #include "gateway/service/backup/backups.h"
 #include "protocol/map/map_image.h"
 
@@ -70,6 +71,8 @@ void restore_image__run(struct request *request, const char *step)
     else if (strcmp(step, "blocks") == 0)
         image_restore_blocks(client, &request->call.store, collect__data(&request->body), request->body.size, on_step,
                              request);
+    else if (strcmp(step, "backlog") == 0)
+        backlog_find(client, &request->call.store, service_number(&request->call, "until"), on_step, request);
     else
         image_restore_end(client, &request->call.store, service_flag(&request->call, "paused"), on_step, request);
 }

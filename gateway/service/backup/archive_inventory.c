@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "client/admin/mirror.h"
-#include "client/lambda/waiting.h"
 #include "core/base/panic.h"
 #include "gateway/service/backup/archive__.h"
 #include "gateway/service/call.h"
@@ -131,7 +130,9 @@ static void ask_tokens(struct archive_writer *writer, const char *cursor)
 static bool is_skipped(const struct archive_inventory *self)
 {
     const char *why = NULL;
+    const bool paused = sluice__map(self->call.service->client)->image.phase == MAP_IMAGE_PAUSED;
     return inventory_need(self->list, self->wanted) == INVENTORY_UNWANTED ||
+           (self->list == INVENTORY_LAMBDAS && paused) || /* no lambda runs that could tell its backlog */
            (self->list == INVENTORY_TOKENS && auth_everything(self->call.subject, AUTH_ADMIN, &why) != SLUICE_OK);
 }
 
@@ -144,8 +145,6 @@ bool archive__ask_inventory(struct archive_writer *writer)
         return false;
     if (self->list == INVENTORY_TOKENS) {
         ask_tokens(writer, NULL);
-    } else if (self->list == INVENTORY_LAMBDAS && sluice__map(writer->client)->image.phase == MAP_IMAGE_PAUSED) {
-        sluice__waiting_count(writer->client, &writer->call, on_list, writer); /* no lambda runs that could tell */
     } else {
         self->call.operation = operation_of(self->list);
         self->call.store = writer->call;

@@ -563,8 +563,15 @@ static enum sluice_status checkpoint(uint32_t flags, uint64_t revision, struct r
     return apply_body(body).status;
 }
 
+static void count_mark(void *count, const struct machine_mark *mark)
+{
+    (void)mark;
+    ++*(size_t *)count;
+}
+
 Test(runs, a_checkpoint_takes_the_place_of_the_records_that_it_covers)
 {
+    size_t records = 0;
     cr_assert_not(repeats(effect_of(SLOW, 2)));
     cr_assert_not(repeats(effect_of(SLOW + 1, 4)));
     for (uint64_t revision = 10; revision <= 100; revision++)
@@ -575,7 +582,8 @@ Test(runs, a_checkpoint_takes_the_place_of_the_records_that_it_covers)
     cr_assert_eq(checkpoint(WIRE_RUN_PRUNES, 50, (struct run_lag){SLOW, 3}), SLUICE_OK);
     cr_assert_eq(checkpoint(WIRE_RUN_PRUNES, 100, (struct run_lag){SLOW, 1}), SLUICE_OK);
     reload();
-    cr_assert_eq(machine_ledger_records(machine), 2, "the key that shares the slow key's tag, and the newest event");
+    machine_each_mark(machine, count_mark, &records);
+    cr_assert_eq(records, 2, "the key that shares the slow key's tag, and the newest event");
     for (uint64_t revision = 10; revision <= 101; revision++)
         cr_assert(repeats(effect_of(FAST, revision)));
     cr_assert(repeats(effect_of(SLOW, 2)) && repeats(effect_of(SLOW + 1, 4)));

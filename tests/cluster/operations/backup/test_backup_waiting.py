@@ -1,6 +1,6 @@
 """Events that wait for a lambda during a backup run after its restore: once, in order, and at their own cut.
 
-That holds for images and for the backups of 0.7.0. A copy of versions has only the parked events."""
+That holds for images, also if their versions are moved, and for the backups of 0.7.0. A copy of versions has only the parked events."""
 
 import json
 import os
@@ -70,7 +70,11 @@ def restore(store, *arguments):
 def restore_waiting(target, source, folder, count):
     """The restore of an image knows nothing of events."""
     said = restore(target, folder)
-    assert (f"queued {count} waiting event" in said) == (source.build != BUILD) and "moves versions" not in said, said
+    assert ("moves versions" in said) == (source.writer == "moved"), said
+    if source.writer == "moved":  # also those that had just finished, and had written nothing
+        assert "queued " in said, said
+    else:
+        assert (f"queued {count} waiting event" in said) == (source.writer == "0.7.0"), said
     return said
 
 
@@ -85,20 +89,24 @@ def store(request):
     yield from checked(Store(nodes=getattr(request, "param", 1)))
 
 
-@pytest.fixture(params=WRITERS)
+@pytest.fixture(params=[*WRITERS, pytest.param("moved", marks=pytest.mark.long)])
 def source(request):
-    yield from checked(Store(writer_build(request, request.param)))
+    store = Store(writer_build(request, request.param))
+    store.writer = request.param
+    yield from checked(store)
 
 
 @pytest.fixture
-def target():
+def target(request):
     with Store() as running:
+        if "source" in request.fixturenames and request.node.callspec.params["source"] == "moved":
+            running.put_pool("elsewhere", shards=1)
         yield running
 
 
 def test_a_backlog_runs_in_order_at_its_own_cuts(source, target, tmp_path):
     source.put_pool("in", shards=1)
-    if source.build != BUILD:
+    if source.writer != "image":
         target.put_pool("in", shards=3)
     install(source, tmp_path, "copy", extra='value += bytes(context.get("unit").value).decode()')
     install(source, tmp_path, "newest", "--order", "latest", target="last")
@@ -124,7 +132,7 @@ def test_a_backlog_runs_in_order_at_its_own_cuts(source, target, tmp_path):
     assert values(target, "out/a") == ["0x", "1y", "2z", "newz"]
     assert values(target, "last/b") == ["2"] and values(target, "out/done") == ["0m"]
     assert target.client.call("GET", "/v1/cause/out/b").json["event"]["key"] == "in/b"
-    assert ("no waiting events" if source.build == BUILD else "left out 9 waiting events") in source.cli("restore", "--only-lambdas", tmp_path / "b", build=BUILD).stderr
+    assert "left out 9 waiting events" in source.cli("restore", "--only-lambdas", tmp_path / "b", build=BUILD).stderr
     assert not any(each["key"].startswith("_") for each in target.objects())
     assert target.client.call("POST", "/v1/restore?waiting=true", "{}", Content_Type="application/json").status == 400
 
@@ -288,7 +296,7 @@ def test_unfinished_fan_ins_complete_once_also_after_a_second_backup(source, tar
             await_handled(each, "join", 7)
             assert sorted(values(each, "out/a")) == ["000", "111", "222", "333"], status(each, "join")
             state = each.client.call("GET", "/v1/objects?prefix=_sluice/state/").json["objects"]
-            assert [item["key"].rsplit("/", 1)[1] for item in state if "/i/" in item["key"]] == ["pauses"] * (source.build != BUILD)
+            assert [item["key"].rsplit("/", 1)[1] for item in state if "/i/" in item["key"]] == ["pauses"] * (source.writer != "image")
 
 
 LISTED = """
@@ -574,8 +582,9 @@ def test_a_backfill_that_waits_for_another_continues_too(source, target, tmp_pat
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("moved", [False, True])
 @pytest.mark.parametrize("kind, options", [("persistent", []), ("volatile", ["--batch", "4"])])
-def test_backups_of_a_busy_graph_lose_and_repeat_nothing(tmp_path, kind, options):
+def test_backups_of_a_busy_graph_lose_and_repeat_nothing(tmp_path, kind, options, moved):
     count = 'n = int(context.state.get(name, b"0")) + 1; context.state.put(name, str(n)); context.put("count/" + name, str(n))'
     vertices = [{"name": "one", "prefix": "in/", "lambda": "one"}, {"name": "two", "prefix": "mid/", "lambda": "two"}]
     (tmp_path / "g.json").write_text(json.dumps({"vertices": vertices, "edges": []}))
@@ -595,6 +604,8 @@ def test_backups_of_a_busy_graph_lose_and_repeat_nothing(tmp_path, kind, options
             backup.result()
     for index in range(4):
         with Store() as target:
+            if moved:
+                target.put_pool("in", shards=3)
             restore(target, tmp_path / str(index))
             for key in "abc":
                 last = int(target.client.get(f"in/{key}").body) + 1

@@ -38,25 +38,9 @@ def test_a_pool_of_another_shape_gets_the_versions(tmp_path, piped):
             back_up(source, "--keep", 1, tmp_path)
         for _ in range(2):
             said = (target.cli("restore", "-", input=stream_of(tmp_path)) if piped else target.cli("restore", tmp_path)).stderr
-            assert "barn" in said.splitlines()[0] and "no work in progress" in said
+            assert "barn" in said.splitlines()[0] and "moves versions" in said
             assert contents(target) == contents(source) and target.ok("GET", "pools/barn")["shards"] == 4
         weigh(target, 1, 601)
-
-
-def test_it_counts_the_waiting_events_that_it_leaves_out(tmp_path):
-    with Site() as source, Site() as target:
-        source.ok("PUT", "pools/scales", {"shards": 2})
-        target.ok("PUT", "pools/scales", {"shards": 3})
-        source.put("scales/0", b"from before the lambda")
-        install_tally(source, retry_ms=3_600_000)
-        install_lambda(source, "idle", TALLY.replace("scales/", "troughs/"))
-        for number in range(7):
-            source.put(f"scales/{number % 5}", b"no number")
-            source.put(f"gates/{number}", b"open")
-        first = source.ok("GET", "history/scales/0")["versions"][1]["time"]
-        back_up(source, tmp_path)
-        said = " ".join(target.cli("restore", tmp_path).stderr.split())
-        assert f"up to 7 waiting events of the lambda tally, from {first} on" in said and "lambda idle" not in said, said
 
 
 @pytest.mark.deep

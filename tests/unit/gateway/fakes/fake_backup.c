@@ -148,7 +148,8 @@ void sluice__pin_advance(struct sluice__pin *self, uint32_t pool)
     (void)self, (void)pool;
 }
 
-void sluice__waiting_count(struct sluice_client *, const struct sluice_call *, sluice_done, void *)
+void sluice__waiting_ask(struct sluice_client *, const struct sluice_call *, uint32_t, struct json_t *, sluice_done,
+                         void *)
 {
     abort(); /* the fake store is never paused */
 }
