@@ -78,7 +78,8 @@ def test_old_and_corrected_events_give_the_right_history_in_each_stage(cluster: 
     with sluice.Client(cluster.url) as client:
         corrected = next(iter(client.history(f"{kind}/out/a", clock="event")))
         marked = corrected.labels
-        assert marked == {**FULL[kind], "sluice/backdated": "", "sluice/replaces": ""}
+        earlier = next(each for each in client.history(corrected.key) if each.object_time_ns == PAST + 1 and each.version < corrected.version)
+        assert marked == {**FULL[kind], "sluice/backdated": "", "sluice/replaces": f"@{earlier.time_ns}"}
         with grpc.insecure_channel(f"127.0.0.1:{cluster.grpc_port}") as channel:
             get = channel.unary_unary("/sluice.v1.Store/Get", pb.GetRequest.SerializeToString, pb.Object.FromString)
             assert dict(get(pb.GetRequest(key=corrected.key, version=corrected.version)).labels) == marked
@@ -88,7 +89,9 @@ def test_old_and_corrected_events_give_the_right_history_in_each_stage(cluster: 
         load(client, kind, {0: 0})
         cluster.wait_for(lambda: "sluice/restated" in client.get(f"{kind}/out/a").labels, PATIENCE_S, "the current value is not restated")
 
-        load(client, kind, {3: -1}, replace=True)  # only a replacing backfill can remove the current result
+        load(client, kind, {3: -1}, replace=True)
+        for stage in "out", "next":
+            expect(cluster, f"{kind}/{stage}/a", [0, 10, 2], FULL[kind])
         wait_status(cluster, f"{kind}-0", lambda now: now.get("outputs") and now["queued"] == 0)
         cluster.cli("lambda", "set", f"{kind}-0", "--from", "0", "--replace")
     for stage in "out", "next":

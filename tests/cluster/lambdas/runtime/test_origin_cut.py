@@ -40,10 +40,8 @@ NAME = config()["name"]
 @on_regex(NAME + "/[ab]")
 def pair(event, context):
     side = event.key[-1]
-    other = context.nearest(f"{NAME}/{'b' if side == 'a' else 'a'}", event.object_time_ns, 10_000_000)
-    if other:
-        a, b = (event, other) if side == "a" else (other, event)
-        context.put(f"{NAME}/pairs/{int(bytes(a.value))}-{int(bytes(b.value))}", "1")
+    if side == "a" and (other := context.nearest(f"{NAME}/b", event.object_time_ns, 10_000_000)):
+        context.put(f"{NAME}/pairs/{int(bytes(event.value))}-{int(bytes(other.value))}", "1")
     context.put(f"{NAME}/done/{side}{event.version}", "1")
 """
 
@@ -123,5 +121,7 @@ def test_a_join_equals_a_single_process_on_input_out_of_order(cluster, isolation
             written.append(side + str(put(client, f"{name}/{side}", str(number), seen)["version"]))
     for each in written:
         result(cluster, name, f"{name}/done/{each}")
+    for pair in wanted:
+        result(cluster, name, f"{name}/pairs/{pair}")
     pairs = client.call("GET", f"/v1/objects?prefix={name}/pairs/").json["objects"]
     assert [(each["key"].rpartition("/")[2], each["version"]) for each in pairs] == [(pair, 1) for pair in wanted]
