@@ -261,6 +261,7 @@ struct run_origin run_origin_of(const struct wire_command *command, const struct
  * earlier results of the put's event. A commit timestamp makes it a revision (protocol/event_time/corrections.h). */
 #define RUN_REVISES_NOTHING UINT64_C(1)
 #define RUN_RETRACTS        (UINT64_C(1) << 63) /* beside the timestamp */
+#define RUN_REVIVES         (UINT64_C(1) << 62) /* likewise: the target is a retraction, which has no place to take */
 #define RUN_REVISIONS_LEVEL 8U
 
 /* One effect. */

@@ -130,7 +130,7 @@ static bool is_whole(const struct sluice_operation *operation)
 static uint64_t target_of(const struct lambda_write *write)
 {
     const uint64_t revises = run_write_revises(write);
-    return revises == RUN_REVISES_NOTHING ? 0 : revises & ~RUN_RETRACTS;
+    return revises == RUN_REVISES_NOTHING ? 0 : revises & ~(RUN_RETRACTS | RUN_REVIVES);
 }
 
 static bool retracts(const struct lambda_write *write)
@@ -246,11 +246,12 @@ static void describe(const struct effect *self, struct query_precedence *query)
     const bool recomputes = (run_origin_marks(&write->origin) & RUN_ORIGIN_RECOMPUTES) != 0;
     const struct map_background *backfill =
         recomputes ? replace_running_for(self->client->map, write->key, write->key_size, write->backfill_to) : NULL;
+    const bool takes_place = target_of(write) != 0 && (run_write_revises(write) & RUN_REVIVES) == 0;
     query->marks = run_origin_marks(&write->origin) | (is_whole(&self->operation) ? PRECEDENCE_WHOLE : 0) |
                    (self->operation.has_object_time ? PRECEDENCE_TIMED : 0) |
                    (evidence_is_of_batch(write->evidence) ? PRECEDENCE_BATCH : 0) |
-                   (run_write_revises(write) != 0 ? PRECEDENCE_MATCHED : 0) |
-                   (target_of(write) != 0 ? PRECEDENCE_REVISES : 0) | (retracts(write) ? PRECEDENCE_RETRACTS : 0) |
+                   (run_write_revises(write) != 0 ? PRECEDENCE_MATCHED : 0) | (takes_place ? PRECEDENCE_REVISES : 0) |
+                   (retracts(write) ? PRECEDENCE_RETRACTS : 0) |
                    (backfill != NULL && backfill->replace.to_ns == REPLACE_NO_END ? PRECEDENCE_OPEN_ENDED : 0);
     query->origin_event_time = write->origin.object_time;
     query->event_time = self->operation.has_object_time ? self->operation.object_time_ns : query->origin_event_time;

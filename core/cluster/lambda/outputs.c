@@ -118,6 +118,15 @@ static bool begins_to_replace(const struct map_lambda *before, const struct map_
            is->replace.to_ns == REPLACE_NO_END;
 }
 
+static bool have_same_watches(const struct map_lambda *left, const struct map_lambda *right)
+{
+    bool same = left->watch_count == right->watch_count;
+    for (size_t i = 0; same && i < left->watch_count; i++)
+        same = left->watches[i].kind == right->watches[i].kind &&
+               strcmp(left->watches[i].pattern, right->watches[i].pattern) == 0;
+    return same;
+}
+
 /* A new version of a lambda starts without all this. */
 static enum sluice_status inherit(const struct edit *edit, const struct map_lambda *before, struct map_lambda *after)
 {
@@ -131,7 +140,9 @@ static enum sluice_status inherit(const struct edit *edit, const struct map_lamb
     if (after->output_times == NULL && before->output_times != NULL &&
         (after->output_times = json_deep_copy(before->output_times)) == NULL)
         return SLUICE_MEMORY;
-    if (after->joins == NULL && before->joins != NULL && (after->joins = json_deep_copy(before->joins)) == NULL)
+    /* With other watches, the follower would request events that have never run. */
+    if (after->joins == NULL && before->joins != NULL && have_same_watches(before, after) &&
+        (after->joins = json_deep_copy(before->joins)) == NULL)
         return SLUICE_MEMORY;
     return add_all(after, before->outputs);
 }

@@ -186,14 +186,21 @@ static enum sluice_status add_result(struct earlier *self, const char *key, cons
     return SLUICE_OK;
 }
 
-/* `is_written`: the new run writes the key at that one event time. */
-static enum sluice_status search(struct earlier *self, const char *key, uint64_t from, uint64_t to, bool is_written)
+static bool is_retraction(const struct authored *version)
+{
+    return type_retracts(version->view.content_type, version->view.record->content_type_size);
+}
+
+/* `retracted` is NULL unless the new run writes the key at that one event time. */
+static enum sluice_status search(struct earlier *self, const char *key, uint64_t from, uint64_t to, uint64_t *retracted)
 {
     struct versions_page page = {};
     enum sluice_status status = page_read(self, key, from, to, &page);
     const struct authored *all = (const void *)page.items.data, *last = nullptr;
     size_t readings = 0;
     for (size_t i = 0; status == SLUICE_OK && i < page.items.size / sizeof(*all); i++) {
+        if (retracted != nullptr && is_own(self, &all[i]))
+            *retracted = is_retraction(&all[i]) ? all[i].view.record->time : 0;
         if (!counts(&all[i]))
             continue;
         last = &all[i];
@@ -201,15 +208,16 @@ static enum sluice_status search(struct earlier *self, const char *key, uint64_t
         if (is_own(self, last))
             status = add_result(self, key, last);
     }
-    if (status == SLUICE_OK && is_written && readings == 1 && may_be_own(self, last))
+    if (status == SLUICE_OK && retracted != nullptr && readings == 1 && may_be_own(self, last))
         status = add_result(self, key, last);
     page_free(&page);
     return status;
 }
 
-enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time)
+enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time, uint64_t *retracted)
 {
-    return search(self, key, time, time, true);
+    *retracted = 0;
+    return search(self, key, time, time, retracted);
 }
 
 /* --- The outputs --- */
@@ -275,7 +283,7 @@ enum sluice_status earlier__search_outputs(struct earlier *self)
     }
     const char *keys = (const char *)found.keys.data;
     for (size_t at = 0; status == SLUICE_OK && at < found.keys.size; at += strlen(keys + at) + 1)
-        status = search(self, keys + at, self->from, self->to, false);
+        status = search(self, keys + at, self->from, self->to, nullptr);
     bytes_free(&found.keys);
     return status;
 }

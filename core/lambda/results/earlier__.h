@@ -37,8 +37,10 @@ struct earlier {
 
 /* Fills `events` for a version of the key. It stays empty if retention has removed that. */
 [[nodiscard]] enum sluice_status earlier__trace(struct earlier *self, uint64_t version);
-/* Adds the results at a key and an event time that the new run writes. */
-[[nodiscard]] enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time);
+/* Adds the results at a key and an event time that the new run writes. If the last one there was retracted,
+ * `*retracted` is the commit timestamp of that retraction, and otherwise 0. */
+[[nodiscard]] enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time,
+                                                 uint64_t *retracted);
 /* Adds those from `from` to `to`, at any key below the lambda's outputs. */
 [[nodiscard]] enum sluice_status earlier__search_outputs(struct earlier *self);
 

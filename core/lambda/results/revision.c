@@ -159,6 +159,30 @@ static bool accumulates(const struct revision *self, const struct lambda__outbox
     return false;
 }
 
+/* Did its run use state, or read the current value of the key that it then wrote? */
+static bool has_accumulated(const struct earlier_result *result)
+{
+    struct evidence_reader reader;
+    struct evidence_head head;
+    struct evidence_item item;
+    if (result->evidence == nullptr || !evidence_open(&reader, result->evidence, &head))
+        return false;
+    while (evidence_next(&reader, &item) == 1)
+        if ((item.kind == EVIDENCE_VERSION || item.kind == EVIDENCE_ABSENT) &&
+            (item.marks & EVIDENCE_BY_EVENT_TIME) == 0 && item.key_size == strlen(result->key) &&
+            memcmp(item.key, result->key, item.key_size) == 0)
+            return true;
+    return (head.flags & EVIDENCE_STATE) != 0;
+}
+
+static bool have_accumulated(const struct earlier *self)
+{
+    const struct earlier_result *each = self->results;
+    while (each != nullptr && !has_accumulated(each))
+        each = each->next;
+    return each != nullptr;
+}
+
 /* The earlier results stay, although the run's inputs have changed. */
 static void leave_outdated(const struct revision *self, struct sluice_context *context)
 {
@@ -190,11 +214,14 @@ static enum sluice_status match(struct earlier *self, uint32_t member)
     for (struct lambda__effect *effect = self->context->outbox.first; effect != nullptr; effect = effect->next) {
         if (!is_plain_put(effect) || (member != 0 && effect->member != member))
             continue;
-        const enum sluice_status status = earlier__search(self, effect->key, effect->object_time);
+        uint64_t retracted;
+        const enum sluice_status status = earlier__search(self, effect->key, effect->object_time, &retracted);
         if (status != SLUICE_OK)
             return status;
         struct earlier_result *target = untaken_at(self, effect);
-        effect->if_version = target != nullptr ? target->time : RUN_REVISES_NOTHING;
+        effect->if_version = target != nullptr ? target->time
+                             : retracted != 0  ? RUN_REVIVES | retracted
+                                               : RUN_REVISES_NOTHING;
         if (target != nullptr)
             target->is_taken = true;
     }
@@ -333,6 +360,14 @@ static enum sluice_status revise(const struct revision *self, struct earlier *ea
         status = earlier__search_outputs(earlier);
     if (status != SLUICE_OK)
         return status;
+    if (self->kind == REVISION_CORRECTION && (have_accumulated(earlier) || accumulates(self, &context->outbox)))
+        return SLUICE_OK; /* a corrected reading is a new event for state */
+    if (have_accumulated(earlier)) {
+        leave_outdated(self, context);
+        return SLUICE_OK;
+    }
+    if (self->kind == REVISION_REINSTATED) /* its reading is the same, so its results stay */
+        return SLUICE_OK;
     const uint8_t *evidence = earlier->results != nullptr ? earlier->results->evidence : nullptr;
     if (self->kind == REVISION_REPEAT && evidence != nullptr) {
         if (have_same_items(evidence, context->outbox.evidence, false)) { /* a model need not be deterministic */
@@ -345,8 +380,7 @@ static enum sluice_status revise(const struct revision *self, struct earlier *ea
         }
     }
     /* A fan-in needs all of its inputs again if one of them changes. */
-    if (self->kind == REVISION_REINSTATED || atomic_load(&context->lambda->slot->outputs.reach_fan_in) ||
-        !are_all_unchanged(earlier))
+    if (atomic_load(&context->lambda->slot->outputs.reach_fan_in) || !are_all_unchanged(earlier))
         return retract_rest(earlier);
     drop_writes(&context->outbox, is_plain_put);
     return SLUICE_OK;

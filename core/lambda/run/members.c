@@ -55,7 +55,9 @@ void lambda__members_date(struct sluice_context *context)
         const struct sluice_event *event = event_at(context, member - 1);
         const uint64_t time = context->lambda->options.cut == LAMBDA_CUT_ORIGIN ? event->origin_object_time_ns
                                                                                 : event->object.object_time_ns;
-        if (effect->purpose != LAMBDA__EFFECT || effect->remove || (effect->flags & WIRE_OBJECT_TIME) != 0 || time == 0)
+        /* A delete must hide the key's values, whose times may be later than one that a sensor has given. */
+        const bool keeps_own = effect->remove && time != event->origin_time_ns;
+        if (effect->purpose != LAMBDA__EFFECT || keeps_own || (effect->flags & WIRE_OBJECT_TIME) != 0 || time == 0)
             continue;
         effect->flags |= WIRE_OBJECT_TIME;
         effect->object_time = time;

@@ -258,6 +258,13 @@ static enum sluice_status follows_parking(const struct inquiry *self, const stru
     return status;
 }
 
+/* Nobody has asked for such a write, so it must not displace what others have written since its event. */
+static bool is_repeat(const struct inquiry *self)
+{
+    return asks(self, PRECEDENCE_WHOLE) && asks(self, RUN_ORIGIN_BACKGROUND) && asks(self, RUN_ORIGIN_REPLACES) &&
+           !asks(self, RUN_ORIGIN_RECOMPUTES);
+}
+
 /* Must the write leave this version in place? Patches and conditional writes build on each other, and a client's write
  * is the result of no event, so only the range of a background backfill decides about those. Where the events are
  * unknown, as in a batch or for a version that was restored without its origin, the results' own event times stand for
@@ -283,8 +290,11 @@ static enum sluice_status is_newer(const struct inquiry *self, const struct vers
     /* Without an origin and an event time, it may be the result of any event before it, older or newer. */
     const bool is_open = writer->restored && version->object_time == time && query->origin_time < time &&
                          !asks(self, RUN_ORIGIN_RECOMPUTES);
-    if (!asks(self, PRECEDENCE_WHOLE) || writer->patches || writer->kind == WRITER_CLIENT || is_open ||
-        (asks(self, PRECEDENCE_BATCH) && !by_result))
+    const bool is_no_result = writer->patches || writer->kind == WRITER_CLIENT;
+    if (is_no_result && is_repeat(self))
+        *out = (version->flags & VERSION_TOMBSTONE) == 0 && time > query->origin_time &&
+               is_later(version->object_time, time, query->event_time, query->origin_time);
+    else if (!asks(self, PRECEDENCE_WHOLE) || is_no_result || is_open || (asks(self, PRECEDENCE_BATCH) && !by_result))
         *out = in_range && follows_range(self, version, writer, time);
     else if (writer->kind == WRITER_RUN && !by_result)
         *out = is_later(writer->origin.object_time, writer->origin.time, query->origin_event_time, query->origin_time);

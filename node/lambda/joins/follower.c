@@ -115,6 +115,7 @@ static void start_watches(struct sluice_client *client, struct inner_call *call)
     const struct round *round = call->arg;
     struct intake *self = round->intake;
     char cursor[CLOCK_TEXT_BYTES], error[256];
+    json_auto_t *apart = joins_apart(self->follower->map, self->follower->lambda);
     clock_format_rfc3339(round->closed_ns, cursor);
     for (size_t i = 0; i < source_count(self); i++) {
         const json_t *key = json_array_get(self->follower->joins.keys, i);
@@ -125,9 +126,10 @@ static void start_watches(struct sluice_client *client, struct inner_call *call)
                                                      .cursor = cursor,
                                                      .gaps = true,
                                                      .progress_ms = PROGRESS_MS};
+        const uint32_t flags = WIRE_FLAG_FOLLOWS |
+                               (outputs_cover(apart, options.pattern, options.pattern_size) ? 0 : WIRE_FLAG_NO_RESULTS);
         *source = (struct source){.intake = self, .closed_ns = round->closed_ns};
-        if (sluice__watch_with(client, &options, WIRE_FLAG_FOLLOWS, event_came, source, &source->watch, error) !=
-            SLUICE_OK) {
+        if (sluice__watch_with(client, &options, flags, event_came, source, &source->watch, error) != SLUICE_OK) {
             self->has_failed = true;
             announce(self);
         }

@@ -100,8 +100,9 @@ static uint64_t stamp_of(const struct map *map, const struct map_lambda *lambda)
         return 0;
     bool reached[STAGES_LAMBDAS_MAX] = {};
     joins_reached(map, lambda, reached);
-    json_auto_t *facts = json_pack("[O, O, I, I, I]", keys, lambda->joins, (json_int_t)lambda->version,
-                                   (json_int_t)lambda->identity, (json_int_t)map->history.id);
+    json_auto_t *facts =
+        json_pack("[O, o?, O, I, I, I]", keys, joins_apart(map, lambda), lambda->joins, (json_int_t)lambda->version,
+                  (json_int_t)lambda->identity, (json_int_t)map->history.id);
     char *text = json_dumps(facts, JSON_COMPACT);
     uint64_t stamp = fnv1a(FNV_BASIS, text, text != nullptr ? strlen(text) : 0);
     free(text);

@@ -87,20 +87,41 @@ void joins_reached(const struct map *map, const struct map_lambda *lambda, bool 
             joins_reached(map, &map->lambdas[i], out);
 }
 
-json_t *joins_followed(const struct map *map, const struct map_lambda *lambda)
+/* A list of outputs has whole keys until it is full, and then also their common prefixes. */
+static bool writes_exactly(const struct map_lambda *lambda, const json_t *key)
+{
+    const size_t size = json_string_length(key);
+    for (size_t i = 0; size > 0 && json_string_value(key)[size - 1] != '/' && i < json_array_size(lambda->outputs); i++)
+        if (json_equal(json_array_get(lambda->outputs, i), key))
+            return true;
+    return false;
+}
+
+static json_t *keys_without(const struct map *map, const struct map_lambda *lambda,
+                            bool (*excludes)(const struct map_lambda *reached, const json_t *key))
 {
     const json_t *keys = json_object_get(lambda->joins, "keys");
     if (keys == nullptr || map->lambda_count > STAGES_LAMBDAS_MAX)
         return nullptr;
     bool reached[STAGES_LAMBDAS_MAX] = {};
-    json_auto_t *followed = json_array();
+    json_auto_t *kept = json_array();
     joins_reached(map, lambda, reached);
     for (size_t i = 0; i < json_array_size(keys); i++) {
-        bool is_result = false;
-        for (size_t k = 0; k < map->lambda_count && !is_result; k++)
-            is_result = reached[k] && writes(&map->lambdas[k], json_array_get(keys, i));
-        if (!is_result && json_array_append_new(followed, json_deep_copy(json_array_get(keys, i))) != 0)
+        bool is_excluded = false;
+        for (size_t k = 0; k < map->lambda_count && !is_excluded; k++)
+            is_excluded = reached[k] && excludes(&map->lambdas[k], json_array_get(keys, i));
+        if (!is_excluded && json_array_append_new(kept, json_deep_copy(json_array_get(keys, i))) != 0)
             return nullptr;
     }
-    return json_array_size(followed) > 0 ? json_incref(followed) : nullptr;
+    return json_array_size(kept) > 0 ? json_incref(kept) : nullptr;
+}
+
+json_t *joins_followed(const struct map *map, const struct map_lambda *lambda)
+{
+    return keys_without(map, lambda, writes_exactly);
+}
+
+json_t *joins_apart(const struct map *map, const struct map_lambda *lambda)
+{
+    return keys_without(map, lambda, writes);
 }

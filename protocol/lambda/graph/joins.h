@@ -14,6 +14,8 @@
 
 /* Of a watch: it also gets withdrawals and retractions. A record is WIRE_RECORD_LATE if it changes a final time. */
 #define WIRE_FLAG_FOLLOWS (1U << 25)
+/* With that: it gets no writes of lambdas. */
+#define WIRE_FLAG_NO_RESULTS (1U << 23)
 
 /* The durations are the longest of any read, and count from the event time of the run's event. */
 struct joins {
@@ -36,5 +38,7 @@ void joins_reached(const struct map *map, const struct map_lambda *lambda, bool 
 /* A new list of the keys whose changes the lambda's runs follow. It lacks those that their own results reach, or the
  * repeats would not end. NULL: there are none, or no memory. */
 struct json_t *joins_followed(const struct map *map, const struct map_lambda *lambda);
+/* Those of them that overlap with none of those results. Below the others, only clients' writes are followed. */
+struct json_t *joins_apart(const struct map *map, const struct map_lambda *lambda);
 
 #endif
