@@ -90,6 +90,9 @@ static enum sluice_status take(struct fetching *self, const struct sluice_answer
         if (answer->objects[i].size == 0 && self->read->version == 0 &&
             labels_have(answer->objects[i].labels, answer->objects[i].labels_size, WITHDRAWS_LABEL))
             continue;
+        if (self->read->version == 0 &&
+            labels_have(answer->objects[i].labels, answer->objects[i].labels_size, SUPERSEDED_LABEL))
+            continue;
         if (self->read->on_time && answer->objects[i].late)
             continue;
         if (answer->objects[i].lost && note_lost_value(self, &answer->objects[i])) {

@@ -196,18 +196,21 @@ static enum sluice_status search(struct earlier *self, const char *key, uint64_t
 {
     struct versions_page page = {};
     enum sluice_status status = page_read(self, key, from, to, &page);
-    const struct authored *all = (const void *)page.items.data, *last = nullptr;
+    const struct authored *all = (const void *)page.items.data, *last = nullptr, *last_own = nullptr;
     size_t readings = 0;
     for (size_t i = 0; status == SLUICE_OK && i < page.items.size / sizeof(*all); i++) {
-        if (retracted != nullptr && is_own(self, &all[i]))
-            *retracted = is_retraction(&all[i]) ? all[i].view.record->time : 0;
+        last_own = is_own(self, &all[i]) ? &all[i] : last_own;
         if (!counts(&all[i]))
             continue;
         last = &all[i];
         readings++;
-        if (is_own(self, last))
+        if (last == last_own)
             status = add_result(self, key, last);
     }
+    if (retracted != nullptr && last_own != nullptr && is_retraction(last_own))
+        *retracted = last_own->view.record->time;
+    else if (retracted != nullptr && last_own != nullptr)
+        self->is_overruled |= (last_own->author->flags & WIRE_AUTHOR_HIDDEN) != 0;
     if (status == SLUICE_OK && retracted != nullptr && readings == 1 && may_be_own(self, last))
         status = add_result(self, key, last);
     page_free(&page);
@@ -218,6 +221,24 @@ enum sluice_status earlier__search(struct earlier *self, const char *key, uint64
 {
     *retracted = 0;
     return search(self, key, time, time, retracted);
+}
+
+enum sluice_status earlier__is_retained(const struct earlier *self, const char *key, uint64_t time, bool *out)
+{
+    struct lambda_host *host = self->context->host;
+    const struct lambda_env *env = &host->options.env;
+    struct lambda_call call = call_of(self->context);
+    struct lambda_object found = {};
+    call.at = time;
+    call.without_value = true;
+    if (!lambda__env_enter(host))
+        return SLUICE_CLOSED;
+    const enum sluice_status status = env->get(env->arg, &call, key, strlen(key), 0, &found);
+    if (found.owner != nullptr)
+        env->release(env->arg, found.owner);
+    lambda__env_leave(host);
+    *out = status != SLUICE_GONE && status != SLUICE_EPOCH_LOST;
+    return !*out || status == SLUICE_NOT_FOUND || status == SLUICE_TRIGGER_POOL ? SLUICE_OK : status;
 }
 
 /* --- The outputs --- */

@@ -32,6 +32,7 @@ struct earlier {
 
     struct bytes events; /* struct earlier_event: first the event, then those whose place it has taken */
     bool is_superseded;  /* the event no longer counts */
+    bool is_overruled;   /* another writer has replaced or withdrawn one of its results */
     struct earlier_result *results;
 };
 
@@ -41,6 +42,9 @@ struct earlier {
  * `*retracted` is the commit timestamp of that retraction, and otherwise 0. */
 [[nodiscard]] enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time,
                                                  uint64_t *retracted);
+/* Does the key's pool still have what was written at that commit timestamp? */
+[[nodiscard]] enum sluice_status earlier__is_retained(const struct earlier *self, const char *key, uint64_t time,
+                                                      bool *out);
 /* Adds those from `from` to `to`, at any key below the lambda's outputs. */
 [[nodiscard]] enum sluice_status earlier__search_outputs(struct earlier *self);
 

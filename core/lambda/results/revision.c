@@ -141,17 +141,36 @@ static void drop_writes(struct lambda__outbox *outbox, bool (*drops)(const struc
     }
 }
 
-/* The timers of windows must stay, or those would not run or not end. */
-static bool is_kept_state(const struct revision *self, const struct lambda__effect *entry)
+/* A timer that the handler sets counts from the arrival of its event, which is no news. */
+static bool is_handlers_timer(const struct lambda__effect *entry)
 {
-    return entry->key[0] == LAMBDA__STATE_TIMER && self->kind != REVISION_REPEAT;
+    static const char start[] = "timer ";
+    return entry->key[0] == LAMBDA__STATE_TIMER && strncmp(entry->key + 1, start, strlen(start)) == 0;
+}
+
+/* The timers of windows must stay, or those would not run or not end. */
+static bool is_no_timer(const struct lambda__effect *entry)
+{
+    return entry->key[0] != LAMBDA__STATE_TIMER;
+}
+
+static void drop_states(struct lambda__outbox *outbox, bool (*drops)(const struct lambda__effect *entry))
+{
+    for (struct lambda__effect **link = &outbox->states; *link != nullptr;) {
+        if (drops(*link)) {
+            *link = (*link)->next;
+            outbox->state_count--;
+        } else {
+            link = &(*link)->next;
+        }
+    }
 }
 
 /* Would its effects add to those of the earlier run, instead of replacing them? */
-static bool accumulates(const struct revision *self, const struct lambda__outbox *outbox)
+static bool accumulates(const struct lambda__outbox *outbox)
 {
     for (const struct lambda__effect *entry = outbox->states; entry != nullptr; entry = entry->next)
-        if (!is_kept_state(self, entry))
+        if (is_no_timer(entry))
             return true;
     for (const struct lambda__effect *effect = outbox->first; effect != nullptr; effect = effect->next)
         if (effect->codec != 0 || effect->was_read || (effect->flags & ~WIRE_OBJECT_TIME) != 0)
@@ -159,43 +178,46 @@ static bool accumulates(const struct revision *self, const struct lambda__outbox
     return false;
 }
 
-/* Did its run use state, or read the current value of the key that it then wrote? */
-static bool has_accumulated(const struct earlier_result *result)
+static bool has_read_in_commit_order(const uint8_t *evidence, const char *key)
 {
     struct evidence_reader reader;
     struct evidence_head head;
     struct evidence_item item;
-    if (result->evidence == nullptr || !evidence_open(&reader, result->evidence, &head))
+    if (evidence == nullptr || !evidence_open(&reader, evidence, &head))
         return false;
     while (evidence_next(&reader, &item) == 1)
-        if ((item.kind == EVIDENCE_VERSION || item.kind == EVIDENCE_ABSENT) &&
-            (item.marks & EVIDENCE_BY_EVENT_TIME) == 0 && item.key_size == strlen(result->key) &&
-            memcmp(item.key, result->key, item.key_size) == 0)
+        if (item.kind >= EVIDENCE_VERSION && item.kind <= EVIDENCE_RANGE &&
+            (item.marks & EVIDENCE_BY_EVENT_TIME) == 0 && item.key_size == strlen(key) &&
+            memcmp(item.key, key, item.key_size) == 0)
             return true;
-    return (head.flags & EVIDENCE_STATE) != 0;
+    return false;
 }
 
-static bool have_accumulated(const struct earlier *self)
+static bool has_used_state(const uint8_t *evidence)
 {
-    const struct earlier_result *each = self->results;
-    while (each != nullptr && !has_accumulated(each))
-        each = each->next;
-    return each != nullptr;
+    struct evidence_reader reader;
+    struct evidence_head head;
+    return evidence != nullptr && evidence_open(&reader, evidence, &head) && (head.flags & EVIDENCE_STATE) != 0;
+}
+
+/* Do the results depend on the order in which the events have arrived? They do if a run has used state, has read the
+ * key that it wrote, or has looked back from its event's version. A join's repeat has the same version. */
+static bool depends_on_order(const struct revision *self)
+{
+    const struct earlier *earlier = &self->earlier;
+    const struct lambda__outbox *outbox = &earlier->context->outbox;
+    for (const struct earlier_result *each = earlier->results; each != nullptr; each = each->next)
+        if (has_used_state(each->evidence) || has_read_in_commit_order(each->evidence, each->key))
+            return true;
+    return accumulates(outbox) || (self->kind != REVISION_REPEAT && earlier->window == nullptr &&
+                                   has_read_in_commit_order(outbox->evidence, earlier->key));
 }
 
 /* The earlier results stay, although the run's inputs have changed. */
-static void leave_outdated(const struct revision *self, struct sluice_context *context)
+static void leave_outdated(struct sluice_context *context)
 {
-    struct lambda__outbox *outbox = &context->outbox;
-    drop_writes(outbox, is_any);
-    for (struct lambda__effect **link = &outbox->states; *link != nullptr;) {
-        if (is_kept_state(self, *link)) {
-            link = &(*link)->next;
-        } else {
-            *link = (*link)->next;
-            outbox->state_count--;
-        }
-    }
+    drop_writes(&context->outbox, is_any);
+    drop_states(&context->outbox, is_no_timer);
     lambda__count(context->lambda->slot, "outdated_runs", 1);
 }
 
@@ -348,6 +370,18 @@ static bool have_same_items(const uint8_t *left, const uint8_t *right, bool of_m
 
 /* --- After the run --- */
 
+/* A repeat must not bring back a result that someone has corrected, or that retention has removed. */
+static enum sluice_status knows_results(const struct earlier *self, bool *out)
+{
+    const struct lambda__effect *effect = self->context->outbox.first;
+    enum sluice_status status = SLUICE_OK;
+    *out = !self->is_overruled;
+    for (; status == SLUICE_OK && *out && self->window == nullptr && effect != nullptr; effect = effect->next)
+        if (is_plain_put(effect) && effect->if_version == RUN_REVISES_NOTHING)
+            status = earlier__is_retained(self, effect->key, self->context->event->origin_time_ns, out);
+    return status;
+}
+
 static enum sluice_status revise(const struct revision *self, struct earlier *earlier)
 {
     struct sluice_context *context = earlier->context;
@@ -360,10 +394,13 @@ static enum sluice_status revise(const struct revision *self, struct earlier *ea
         status = earlier__search_outputs(earlier);
     if (status != SLUICE_OK)
         return status;
-    if (self->kind == REVISION_CORRECTION && (have_accumulated(earlier) || accumulates(self, &context->outbox)))
+    if (self->kind == REVISION_CORRECTION && depends_on_order(self))
         return SLUICE_OK; /* a corrected reading is a new event for state */
-    if (have_accumulated(earlier)) {
-        leave_outdated(self, context);
+    bool is_known = true;
+    if (self->kind != REVISION_CORRECTION && (status = knows_results(earlier, &is_known)) != SLUICE_OK)
+        return status;
+    if (!is_known || depends_on_order(self)) {
+        leave_outdated(context);
         return SLUICE_OK;
     }
     if (self->kind == REVISION_REINSTATED) /* its reading is the same, so its results stay */
@@ -375,7 +412,7 @@ static enum sluice_status revise(const struct revision *self, struct earlier *ea
             return SLUICE_OK;
         }
         if (!have_same_items(evidence, context->outbox.evidence, true)) { /* a backfill had pinned another */
-            leave_outdated(self, context);
+            leave_outdated(context);
             return SLUICE_OK;
         }
     }
@@ -393,8 +430,9 @@ bool revision__finish(struct revision *self)
         return true;
     if (self->kind >= REVISION_REINSTATED) {
         drop_writes(&context->outbox, is_trigger);
-        if (accumulates(self, &context->outbox)) {
-            leave_outdated(self, context);
+        drop_states(&context->outbox, is_handlers_timer);
+        if (accumulates(&context->outbox)) {
+            leave_outdated(context);
             return true;
         }
     }

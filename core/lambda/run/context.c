@@ -18,6 +18,7 @@
 #include "core/lambda/run/permit__.h"
 #include "core/lambda/run/query__.h"
 #include "core/lambda/run/values__.h"
+#include "protocol/event_time/corrections.h"
 #include "protocol/stored_type.h"
 #include "protocol/wire.h"
 
@@ -133,7 +134,8 @@ static int read_one(struct sluice_context *self, const char *key, uint64_t versi
     if (version != 0) /* a read by event time may have named it */
         lambda__join_extend(&call, self->join.reach);
     int result = lost_pools__code(self, key, get_object(self, &call, key, size, version, &object));
-    if (result == 0 && version != 0 && object.time > call.at) {
+    if (result == 0 && version != 0 &&
+        (object.time > call.at || (object.labels != NULL && labels_retract(object.labels, strlen(object.labels))))) {
         release(self, object.owner);
         result = SLUICE_LAMBDA_NOT_FOUND;
     } else if (result == 0) {

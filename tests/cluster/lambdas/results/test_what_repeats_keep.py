@@ -24,7 +24,7 @@ def maximum(weight, context):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(nodes=1) as running:
+    with Cluster(nodes=1, sluiced_options=("--history-ms-min", 500)) as running:
         yield running
 
 
@@ -170,3 +170,89 @@ def test_new_watches_do_not_get_old_events_for_a_late_reading(site):
     site.expect("weights", {5: 200, 7: 200})
     put(site, "scale", 300, 1)
     site.expect("weights", {5: 200, 7: 300})
+
+
+def weighed(site, scale, tags):
+    site.install("weigh", WEIGH)
+    site.load("scale", scale)
+    for second in tags:
+        put(site, "tags/gate", 1, second)
+    site.await_events("weigh", len(tags))
+
+
+def test_a_range_in_commit_order_has_neither_revised_nor_retracted_results(site):
+    site.install("report", """
+@on_prefix("SITE/tick")
+def report(tick, context):
+    context.put("SITE/report", [each.decode() for each in context.range("SITE/weights")])
+""")
+    weighed(site, {0: 100, 10: 200, 20: 300}, (5, 15, 25))
+    site.load("scale", {3: 0, 22: 301})
+    site.expect("weights", {15: 200, 25: 301})
+    put(site, "tick", 1)
+    site.await_events("report", 1)
+    assert site.value("report") == [200, 301]
+
+
+@pytest.mark.deep
+def test_a_comparison_with_the_previous_version_keeps_its_alarm_and_passes_a_retraction(site):
+    site.install("rise", """
+@on_prefix("SITE/weights")
+def rise(weight, context):
+    before = context.get(weight.key, version=weight.version - 1) if weight.version > 1 else None
+    if before and weight.decode() - before.decode() > 50:
+        context.put("SITE/alarms", weight.decode())
+""")
+    weighed(site, {0: 100, 10: 200}, (5, 15))
+    site.expect("alarms", {15: 200})
+    site.load("weights", {15: 201}, replace=True)
+    site.await_events("rise", 3)
+    put(site, "scale", 0, 3)
+    site.await_events("rise", 4)
+    put(site, "tags/gate", 1, 25)
+    status = site.await_events("rise", 5)
+    assert (site.read("alarms"), status["parked"], status["failures"]) == ([(15, 200)], 0, 0)
+
+
+@pytest.mark.deep
+def test_a_repeat_does_not_undo_the_correction_of_a_result(site):
+    weighed(site, {0: 999}, (5,))
+    site.load("weights", {5: 640}, replace=True)
+    put(site, "scale", 998, 2)
+    site.await_counter("weigh", "outdated_runs")
+    assert site.read("weights") == [(5, 640)]
+
+
+@pytest.mark.deep
+def test_a_repeat_does_not_bring_back_an_expired_result(site):
+    site.cluster.cli("pool", "put", f"{site.name}/out", "--shards", "1", "--ttl", "1s", "--history-age", "1s")
+    site.install("weigh", WEIGH.replace("SITE/weights", "SITE/out/weights"))
+    put(site, "scale", 100, 0)
+    put(site, "tags/gate", 1, 5)
+    site.await_events("weigh", 1)
+    site.cluster.wait_for(lambda: site.cluster.http().get(f"{site.name}/out/weights", "?version=1").status != 200, 60, "the result stays")
+    put(site, "scale", 101, 2)
+    site.await_counter("weigh", "outdated_runs")
+    assert site.value("out/weights") is None
+
+
+@pytest.mark.deep
+def test_a_revised_result_sets_no_timer(site):
+    site.install("watchdog", """
+from sluice_lambda import on_timer
+
+@on_prefix("SITE/weights")
+def heard(weight, context):
+    context.set_timer("silent", 0.1)
+    context.put("SITE/copies", weight.decode())
+
+@on_timer("silent")
+def silent(tick, context):
+    context.put("SITE/silent", 1)
+""")
+    weighed(site, {0: 100}, (5,))
+    site.cluster.wait_for(lambda: site.value("silent"), 30, "the timer does not fire")
+    put(site, "scale", 101, 2)
+    site.expect("copies", {5: 101})
+    time.sleep(1)  # The timer would have fired by then.
+    assert len(site.versions("silent")) == 1
