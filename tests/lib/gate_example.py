@@ -122,7 +122,7 @@ class Gate(contextlib.ExitStack):
         return set(weighing["frames"])
 
     def weights(self):
-        return [each.decode()["kg"] for each in self.store.history("gate/weighings")]
+        return [each.decode()["kg"] for each in self.store.history("gate/weighings", clock="event")]
 
     def texts(self, *words):
         """The webhook's messages that have all of the words. A repeated delivery counts once."""

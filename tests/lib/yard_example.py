@@ -16,13 +16,13 @@ def check(client, run):
     readings = [*client.history("yard/sensors/gate")]
     assert readings
     for camera, moved in MOVED.items():
-        frames, tracks, verdicts = ([*client.history(f"yard/{kind}/{camera}")] for kind in ("cams", "tracks", "verdicts"))
+        frames, tracks, verdicts = ([*client.history(f"yard/{kind}/{camera}", clock="event")] for kind in ("cams", "tracks", "verdicts"))
         assert [each.decode()["moved"] for each in tracks] == moved
         events = client.request("GET", f"/v1/detections/yard/tracks/{camera}")["events"]
         assert {each["label"] for each in events} == ({"warm"} if camera in ("north", "east") else set())
         for frame, pixels, verdict in zip(frames, moved, verdicts, strict=True):
             earlier = [each for each in readings if each.object_time_ns <= frame.object_time_ns]
-            # A busy machine can delay a reading beyond the lateness, and the join may then have run without it.
+            # A busy machine can delay a reading beyond the lateness, and the join may not have run again yet.
             punctual = max((n for n, each in enumerate(earlier, 1) if each.time_ns - each.object_time_ns <= 2 * 10**9), default=0)
             gates = ["unknown", *(each.decode() for each in earlier)][punctual:]
             assert verdict.decode() in [{"gate": gate, "alarm": pixels > 0 and gate != "open"} for gate in gates]

@@ -30,15 +30,11 @@ def reference(readings):
     return [(*window, len(numbers), sum(numbers)) for window, numbers in windows.items()]
 
 
-def expect_windows(cluster, on_time, late):
-    """Each window runs once, with all readings that were on time. It may have run before a late one came."""
-    least, most = ({each[:3]: each[3:] for each in reference(readings)} for readings in (on_time, on_time + late))
-    cluster.wait_for(lambda: len(reports(cluster, "window")) >= len(most) and not state_keys(cluster), 90, "windows are missing")
-    found = reports(cluster, "window")
-    assert [tuple(each[:3]) for each in found] == sorted(most)
-    for *window, count, total in found:
-        bounds = zip(least.get(tuple(window), (1, 0)), (count, total), most[tuple(window)], strict=True)
-        assert all(low <= value <= high for low, value, high in bounds), window
+def expect_windows(cluster, readings):
+    """Each window has one result, with all of its readings."""
+    wanted = sorted(reference(readings))
+    cluster.wait_for(lambda: not state_keys(cluster) and reports(cluster, "window") == wanted, 90, "windows differ",
+                     show=lambda: set(reports(cluster, "window")) ^ set(wanted))
 
 
 @pytest.mark.deep
@@ -58,7 +54,7 @@ def test_windows_equal_the_reference_while_nodes_are_killed(tmp_path, language, 
                 (late if delay > LATENESS else on_time).append((key, event_time, number))
                 time.sleep(0.03)
         assert late and len(on_time) > 30
-        expect_windows(cluster, on_time, late)
+        expect_windows(cluster, on_time + late)
 
 
 @pytest.mark.deep
@@ -71,10 +67,9 @@ def test_a_window_needs_a_lateness_follows_a_raised_one_and_ignores_deletions(tm
         assert "its pool has no lateness" in parked(cluster, "timed")["error"]
         cluster.cli("pool", "put", "in", "--lateness", "1")
         cluster.cli("lambda", "replay", "timed")
-        first = put(client, "in/b", b"2", now := time.time_ns() + 500 * MS)
+        put(client, "in/b", b"2", now := time.time_ns() + 500 * MS)
         client.call("DELETE", "/v1/objects/in/b")
         cluster.cli("pool", "put", "in", "--lateness", "3")
         time.sleep(max(0, 1.6 - (time.time_ns() - now) / 1e9))
-        written = {("in/b", now, 2): first, ("in/b", now, 3): put(client, "in/b", b"3", now)}
-        late = [reading for reading, response in written.items() if response.get("late")]  # on a busy machine
-        expect_windows(cluster, readings + [each for each in written if each not in late], late)
+        put(client, "in/b", b"3", now)
+        expect_windows(cluster, [*readings, ("in/b", now, 2), ("in/b", now, 3)])

@@ -64,7 +64,8 @@ def pages(cluster, path, member):
 def reports(cluster, kind):
     client = cluster.http()
     found = pages(cluster, f"/v1/objects?prefix=out/{kind}/", "objects")
-    return sorted(tuple(json.loads(client.get(each["key"]).body)) for each in found)
+    responses = [client.get(each["key"]) for each in found]
+    return sorted(tuple(json.loads(each.body)) for each in responses if each.status != 404)  # retracted since the listing
 
 
 def state_keys(cluster, name="timed"):
