@@ -108,7 +108,7 @@ def test_a_node_with_a_wrong_clock_is_named_and_leads_nothing(nodes, offset):
 
 JOIN = """
 import os
-import time
+import select
 from sluice_lambda import config, on_prefix
 
 folder = config()["folder"]
@@ -117,7 +117,7 @@ folder = config()["folder"]
 def copy(events, context):
     while any(bytes(event.value) == b"held" for event in events) and not os.path.exists(folder + "/go"):
         open(folder + "/running", "w").close()
-        time.sleep(0.01)
+        select.select([], [], [], 0.01)  # time.sleep fails under the fake clock
     for event in events:
         with context.for_event(event):
             context.put("out", bytes(event.value))
