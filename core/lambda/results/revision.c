@@ -378,7 +378,7 @@ static enum sluice_status knows_results(const struct earlier *self, bool *out)
     *out = !self->is_overruled;
     for (; status == SLUICE_OK && *out && self->window == nullptr && effect != nullptr; effect = effect->next)
         if (is_plain_put(effect) && effect->if_version == RUN_REVISES_NOTHING)
-            status = earlier__is_retained(self, effect->key, self->context->event->origin_time_ns, out);
+            status = earlier__is_retained(self, effect->key, self->context->run->event->origin.time, out);
     return status;
 }
 
