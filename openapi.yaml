@@ -960,7 +960,6 @@ paths:
                 required: [withdrawn]
                 properties:
                   withdrawn: {type: integer, description: "The readings that the range had just before, without late ones."}
-                  outdated: {$ref: "#/components/schemas/Outdated"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1292,7 +1291,6 @@ paths:
                   left_out: {type: integer, description: Records that are older than the readings which fill their key's history. Absent if 0.}
                   replaced: {type: integer, description: Readings that were superseded. Absent if 0.}
                   conflicts: {type: integer, description: "Without `replace`, the records whose key also has another value at their event time. Both values count. Absent if 0."}
-                  outdated: {$ref: "#/components/schemas/Outdated"}
                   displaced: {type: integer, description: "Records over an hour old that were stored beyond a pool's limit, so that retention removes about as many older versions. Absent if 0."}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
@@ -3583,7 +3581,6 @@ components:
         versions: {description: Versions sent., type: integer, minimum: 0}
         bytes: {description: Bytes sent., type: integer, minimum: 0}
         warning: {description: At a source whose target could not apply corrections or store marks., type: string}
-        outdated: {$ref: "#/components/schemas/Outdated", description: "At a target: the recomputations that the mirror's corrections and old readings call for, until they have run."}
         gap_count: {type: integer, minimum: 0}
         gaps:
           description: Spans of source time whose versions may be missing. Beyond 16, the oldest are merged.
@@ -4345,7 +4342,6 @@ components:
         name: {type: string}
         events: {type: integer}
         pins: {$ref: "#/components/schemas/PinnedVersions"}
-        outdated: {$ref: "#/components/schemas/Outdated", description: "After a replay, the joins and windows that have not waited for its results."}
     Share: {description: "A share of the keys, selected by hash. 0.05 is one key in twenty.", type: number, exclusiveMinimum: 0, exclusiveMaximum: 1, example: 0.05}
     CanaryChange:
       type: object
@@ -4381,24 +4377,6 @@ components:
       properties:
         prefix: {type: string}
         deleted: {type: boolean}
-    Outdated:
-      description: >-
-        The lambdas whose results no longer match their inputs, as far as the token may see them. Absent if there are
-        none. To recompute them, patch each one without an `obstacle` in this order with its `from` and `to`, and
-        `"replace": true`.
-      type: array
-      items:
-        type: object
-        required: [lambda, from, to, stage, later_stages]
-        properties:
-          lambda: {type: string}
-          from: {description: "An event time, or `0`.", type: string}
-          to: {description: "An event time, or `now`.", type: string}
-          stage: {description: "Lower stages come first. It orders the lists of several responses.", type: integer}
-          later_stages: {description: The lambdas that follow by themselves., type: array, items: {type: string}}
-          command: {description: The same for a shell., type: string}
-          obstacle: {description: "Instead of `command`: why its results cannot be replaced.", type: string}
-          unknown_outputs: {description: "With `obstacle`: the lambda has written nothing yet, so the list may lack the lambdas behind it. Once it has written, their status has `outdated`.", type: boolean}
     LambdaDryRun:
       type: object
       required: [name, settings, current, registrations]
@@ -4507,7 +4485,6 @@ components:
       properties:
         name: {type: string}
         pins: {$ref: "#/components/schemas/PinnedVersions", description: Only in the response to an upload.}
-        outdated: {$ref: "#/components/schemas/Outdated", description: "In the response to a request with `replace`, and in the status of a join or window that may have run without an earlier stage's result."}
         outputs: {description: "Each key that it has written begins with one of these.", type: array, items: {type: string}}
         object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}

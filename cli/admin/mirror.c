@@ -6,7 +6,6 @@
 
 #include "cli/common/credential.h"
 #include "cli/common/labels.h"
-#include "cli/common/outdated.h"
 #include "core/base/text.h"
 
 #define REMOTE_TIMEOUT_MS 30000u /* for requests in which the gateway calls the other cluster */
@@ -349,8 +348,6 @@ static int call(const struct mirror_command *self, const char *method, const cha
         (self->common.json ? cli_print_json : show_one)(mirror);
     else if (code == CLI_OK)
         code = CLI_ERROR;
-    (void)fflush(stdout);
-    cli_tell_outdated(&self->common, json_object_get(mirror, OUTDATED));
     json_decref(mirror);
     http_answer_free(&answer);
     bytes_free(&path);

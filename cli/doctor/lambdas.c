@@ -4,7 +4,6 @@
 #include "cli/doctor/checks.h"
 #include "cli/doctor/values.h"
 #include "cli/lambda/health.h"
-#include "protocol/lambda/backfill/replace.h"
 
 struct cause {
     char text[256];
@@ -62,26 +61,6 @@ static void check_parked(struct findings *out, const json_t *lambda, const char 
     }
 }
 
-/* Each marked lambda has the same list, in the order in which to run it. */
-static void check_outdated(struct findings *out, const json_t *lambdas)
-{
-    const json_t *list = NULL;
-    for (size_t i = 0; list == NULL && i < json_array_size(lambdas); i++)
-        list = json_object_get(json_array_get(lambdas, i), OUTDATED);
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const json_t *each = json_array_get(list, i);
-        const bool has_command = *member_text(each, "command") != '\0';
-        const bool is_whole = strcmp(member_text(each, "from"), "0") == 0;
-        findings_add(out, has_command ? FINDING_WARNING : FINDING_NOTE, "lambdas",
-                     "results of %s%s%s may lack inputs that arrived after it had run", member_text(each, "lambda"),
-                     is_whole ? "" : " since ", is_whole ? "" : member_text(each, "from"));
-        if (has_command)
-            findings_advise(out, "`%s` recomputes them.", member_text(each, "command"));
-        else
-            findings_advise(out, "No backfill can replace them, because %s.", member_text(each, "obstacle"));
-    }
-}
-
 /* Idle nodes beside a backlog are a mistake. Other limits are normal, for example with the order "latest". */
 static void check_health(struct findings *out, const json_t *lambda, const char *name)
 {
@@ -132,7 +111,6 @@ void doctor_check_lambdas(struct findings *out, const json_t *response)
         check_batches(out, lambda, member_text(lambda, "name"));
         check_repeats(out, lambda, member_text(lambda, "name"));
     }
-    check_outdated(out, lambdas);
     if (json_array_size(lambdas) == 0)
         findings_pass(out, "lambdas", "there are none");
     findings_pass(out, "lambdas", "%zu running, without parked or stalled events", json_array_size(lambdas));

@@ -1,4 +1,4 @@
-/* Mirrors that are failing or behind, or have outdated results of lambdas. */
+/* Mirrors that are failing or behind. */
 #include "cli/doctor/checks.h"
 #include "cli/doctor/values.h"
 
@@ -8,12 +8,6 @@ void doctor_check_mirrors(struct findings *out, const json_t *response)
     for (size_t i = 0; i < json_array_size(mirrors); i++) {
         const json_t *mirror = json_array_get(mirrors, i), *activity = json_object_get(mirror, "activity");
         const char *name = member_text(mirror, "name"), *state = member_text(mirror, "state");
-        const json_t *outdated = json_object_get(mirror, "outdated");
-        for (size_t k = 0; k < json_array_size(outdated); k++)
-            findings_add(out, FINDING_WARNING, "mirrors", "%s has outdated results of %s", name,
-                         member_text(json_array_get(outdated, k), "lambda"));
-        if (outdated != NULL)
-            findings_advise(out, "`sluice mirror show %s` gives the commands that recompute them.", name);
         if (strcmp(state, "paused") == 0) {
             findings_add(out, FINDING_WARNING, "mirrors", "%s is paused and copies nothing", name);
             findings_advise(out, "If this store replaces the one that was backed up, run `sluice mirror resume`.");

@@ -262,8 +262,7 @@ static json_t *identify(const json_t *status, const json_t *manifest)
     return json_pack("{s:s, s:s}", "from", from, "to", strcmp(to, from) > 0 ? to : from);
 }
 
-int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path, const json_t *manifest,
-                        bool *has_run)
+int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path, const json_t *manifest)
 {
     bool gap_shown = false, stall_shown = false, shortage_shown = false;
     json_auto_t *own = NULL;
@@ -281,7 +280,6 @@ int cli_follow_backfill(const struct cli_common *common, const char *name, const
         if (code == CLI_OK)
             code = outcome_of(common, name, status, backfill, replace_id(own) != NULL, gap_of(status, own, backfill),
                               &gap_shown);
-        *has_run = !json_is_true(json_object_get(backfill, "cancelled")) || gap_of(status, own, backfill) == NULL;
         if (code < 0 && replace_id(own) != NULL && !shortage_shown && (poll + 1) % POLLS_PER_LOG == 0)
             shortage_shown = show_shortage(common);
         if (code < 0) {

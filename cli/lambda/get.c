@@ -137,9 +137,6 @@ static void print_summary(const json_t *lambda)
     const size_t incomplete = json_array_size(json_object_get(json_object_get(lambda, "backfill"), "incomplete"));
     (void)snprintf(scratch, sizeof(scratch), "%u earlier", (unsigned)incomplete);
     print_row("backfill gaps", incomplete > 0 ? scratch : NULL);
-    const json_t *outdated = json_object_get(lambda, OUTDATED);
-    for (size_t i = 0; i < json_array_size(outdated); i++)
-        print_row("to recompute", json_string_value(json_object_get(json_array_get(outdated, i), "command")));
     print_row("canary", json_is_object(json_object_get(lambda, "canary")) ? "see `sluice lambda canary`" : NULL);
     print_row("warning", json_string_value(json_object_get(lambda, "warning")));
     print_row("warning", json_string_value(json_object_get(lambda, "batch_warning")));

@@ -2,7 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/common/outdated.h"
 #include "cli/lambda/lambda.h"
 
 static void show_parked(const json_t *events)
@@ -121,7 +120,6 @@ static int change_parked(const struct argp *argp, int argc, char **argv, const c
     else if (code == CLI_OK)
         printf("%s: events %s: %s\n", self.argument, done, cli_member(json, "events", scratch));
     cli_lambda_show_pins(&self, self.argument, json);
-    cli_tell_outdated(&self.common, json_object_get(json, OUTDATED));
     json_decref(json);
     http_answer_free(&answer);
     bytes_free(&path);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "cli/common/help.h"
-#include "cli/common/outdated.h"
 #include "cli/lambda/bundle.h"
 #include "cli/lambda/environment.h"
 #include "cli/lambda/lambda.h"
@@ -382,17 +381,13 @@ static void tell_waiting(const struct lambda *self, const char *name, const json
         cli_lambda_tell_waiting(&self->common, name, manifest, "--to now");
 }
 
-/* A replacing backfill that is refused outdates nothing. */
-static int follow_backfill(const struct lambda *self, const char *name, const json_t *manifest, const json_t *response)
+static int follow_backfill(const struct lambda *self, const char *name, const json_t *manifest)
 {
-    bool has_run = true;
     struct bytes path = {0};
     cli_lambda_path(&path, name, NULL);
     int code = self->from[0] != '\0' && !self->no_wait
-                   ? cli_follow_backfill(&self->common, name, cli_text(&path), manifest, &has_run)
+                   ? cli_follow_backfill(&self->common, name, cli_text(&path), manifest)
                    : CLI_OK;
-    if (has_run)
-        cli_tell_outdated(&self->common, json_object_get(response, OUTDATED));
     bytes_free(&path);
     return code;
 }
@@ -430,7 +425,7 @@ static int upload(const struct lambda *self, const char *name, struct bytes *fil
     if (code == CLI_OK)
         code = show_upload(self, name, json);
     if (code == CLI_OK)
-        code = follow_backfill(self, name, manifest, json);
+        code = follow_backfill(self, name, manifest);
     json_decref(manifest);
     return code;
 }
@@ -587,7 +582,7 @@ static int send_update(const struct lambda *self, const char *method, const char
     http_answer_free(&answer);
     bytes_free(&path);
     free(text);
-    return code == CLI_OK ? follow_backfill(self, self->argument, self->given, json) : code;
+    return code == CLI_OK ? follow_backfill(self, self->argument, self->given) : code;
 }
 
 static error_t parse_set(int key, char *arg, struct argp_state *state)

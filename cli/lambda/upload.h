@@ -15,8 +15,7 @@ void cli_lambda_tell_waiting(const struct cli_common *common, const char *name, 
 bool cli_lambda_sign_file(const struct cli_common *common, const char *key_path, const char *name, struct bytes *file,
                           struct bytes *out);
 /* Shows the progress of the backfill that `manifest` has started until it has finished. `path` is that of the lambda's
- * status. `*has_run` is false if the store has refused it. Returns an exit code. */
-int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path, const json_t *manifest,
-                        bool *has_run);
+ * status. Returns an exit code. */
+int cli_follow_backfill(const struct cli_common *common, const char *name, const char *path, const json_t *manifest);
 
 #endif

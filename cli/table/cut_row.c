@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "cli/common/http.h"
-#include "cli/common/outdated.h"
 
 #define CUT_BYTES_MAX 256U  /* of a cell; each byte can cost a request */
 #define TIES_MAX      1024U /* readings of one key and time */
@@ -14,7 +13,6 @@ struct search {
     struct conversion *conversion;
     const uint64_t *lines, *end;
     bool backfill;
-    json_t **outdated;
     uint32_t checksum; /* of the rows so far */
     int code;
 };
@@ -82,8 +80,6 @@ static int supersede(const struct search *self, uint64_t time_ns, const struct b
     if (others->size > 0)
         http_add(common, &request, "Content-Type", "application/x-ndjson");
     const int code = http_call(common, &request, &answer);
-    json_auto_t *counts = code == CLI_OK ? http_json(common, &answer) : NULL;
-    cli_merge_outdated(self->outdated, counts);
     http_answer_free(&answer);
     bytes_free(&path);
     return code;
@@ -154,13 +150,11 @@ static bool visit_row(void *arg)
     return self->code == CLI_OK;
 }
 
-int cut_rows_remove(struct conversion *conversion, const uint64_t *lines, size_t count, bool backfill,
-                    json_t **outdated)
+int cut_rows_remove(struct conversion *conversion, const uint64_t *lines, size_t count, bool backfill)
 {
     if (count == 0)
         return CLI_OK;
-    struct search self = {
-        .conversion = conversion, .lines = lines, .end = lines + count, .backfill = backfill, .outdated = outdated};
+    struct search self = {.conversion = conversion, .lines = lines, .end = lines + count, .backfill = backfill};
     const bool good = table_read(&conversion->table, visit_row, &self);
     return good || self.code != CLI_OK ? self.code : CLI_ERROR;
 }

@@ -9,8 +9,7 @@
 #include "cli/table/convert.h"
 
 /* Reads the table once more, and removes the readings that are a beginning of one of these lines, which are in
- * ascending order. Adds to the list of `outdated` lambdas, and returns an exit code. */
-int cut_rows_remove(struct conversion *conversion, const uint64_t *lines, size_t count, bool backfill,
-                    json_t **outdated);
+ * ascending order. Returns an exit code. */
+int cut_rows_remove(struct conversion *conversion, const uint64_t *lines, size_t count, bool backfill);
 
 #endif

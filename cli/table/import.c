@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include "cli/common/http.h"
-#include "cli/common/outdated.h"
 #include "cli/table/command.h"
 #include "cli/table/convert.h"
 #include "cli/table/cut_row.h"
@@ -27,7 +26,6 @@ struct import {
     bool has_time, backfill, replace, store_removed, dry_run, quiet;
     uint64_t stored, skipped, removed; /* `skipped` includes `removed` */
     uint64_t displaced, replaced, conflicts;
-    json_t *outdated;   /* NULL: no lambda is */
     uint64_t completed; /* rows that were stored ahead of the others, and are then skipped */
     uint64_t shown_ns;  /* when progress was last shown */
 };
@@ -188,7 +186,6 @@ static int send_body(struct import *self, struct bytes *body)
     self->displaced += count_of(counts, "displaced");
     self->replaced += count_of(counts, "replaced");
     self->conflicts += count_of(counts, "conflicts");
-    cli_merge_outdated(&self->outdated, counts);
     if (answer.status == 422 && strstr(cli_text(&answer.body), "backfill") != NULL)
         cli_complain(&self->common, "to replace readings that are older than the pool's lateness, give --backfill");
     if (answer.status == 422 && strstr(cli_text(&answer.body), "option evict") != NULL)
@@ -271,19 +268,16 @@ static void report(const struct import *self, int code)
         (void)snprintf(replaced, sizeof(replaced),
                        self->common.json ? ",\"replaced\":%" PRIu64 : "; readings: %" PRIu64 " replaced",
                        self->replaced);
-    char *outdated = self->outdated != NULL ? cli_must(json_dumps(self->outdated, JSON_COMPACT)) : NULL;
     if (code != CLI_OK)
         cli_complain(&self->common,
                      "stopped with at least %" PRIu64 " of %" PRIu64 " rows stored; another run skips what is stored",
                      self->stored + self->skipped, rows);
     else if (self->common.json)
-        (void)printf("{\"stored\":%" PRIu64 ",\"skipped\":%" PRIu64 ",\"ignored\":%" PRIu64 "%s%s%s}\n", self->stored,
-                     self->skipped, ignored, replaced, outdated != NULL ? ",\"" OUTDATED "\":" : "", outdated ?: "");
+        (void)printf("{\"stored\":%" PRIu64 ",\"skipped\":%" PRIu64 ",\"ignored\":%" PRIu64 "%s}\n", self->stored,
+                     self->skipped, ignored, replaced);
     else
         (void)printf("rows: %" PRIu64 " stored, %" PRIu64 " stored already, %" PRIu64 " left out%s\n", self->stored,
                      self->skipped - self->removed, ignored + self->removed, replaced);
-    cli_tell_outdated(&self->common, self->outdated);
-    free(outdated);
 }
 
 static int run(struct import *self)
@@ -305,7 +299,7 @@ static int run(struct import *self)
         return self->overlap.code != CLI_OK ? self->overlap.code : CLI_ERROR;
     self->conversion.pattern = unread;
     code = cut_rows_remove(&self->conversion, (const uint64_t *)(const void *)self->overlap.resumed.data,
-                           self->overlap.resumed.size / sizeof(uint64_t), self->backfill, &self->outdated);
+                           self->overlap.resumed.size / sizeof(uint64_t), self->backfill);
     if (code == CLI_OK)
         code = send_all(self);
     const char *overtaken = code == CLI_OK && self->stored > 0 ? import_keys_overtaken(&self->keys) : NULL;
@@ -316,7 +310,6 @@ static int run(struct import *self)
                      overtaken);
     if (!self->dry_run)
         report(self, code);
-    json_decref(self->outdated);
     return code;
 }
 

@@ -1,6 +1,5 @@
 /* sluice withdraw. */
 #include "cli/common/http.h"
-#include "cli/common/outdated.h"
 #include "cli/table/command.h"
 
 struct withdraw {
@@ -74,7 +73,6 @@ int cli_withdraw(int argc, char **argv)
         cli_print_json(counts);
     else if (counts != NULL)
         (void)printf("readings: %s withdrawn\n", cli_member(counts, "withdrawn", scratch));
-    cli_tell_outdated(&self.common, json_object_get(counts, OUTDATED));
     http_answer_free(&answer);
     bytes_free(&path);
     return code == CLI_OK && counts == NULL ? CLI_ERROR : code;

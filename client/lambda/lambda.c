@@ -10,7 +10,6 @@
 #include <sys/param.h>
 
 #include "client/grants__.h"
-#include "client/lambda/backfill/outdated.h"
 #include "client/lambda/lambda_inherit__.h"
 #include "client/lambda/lambda_job__.h"
 #include "client/lambda/lambda_object__.h"
@@ -88,9 +87,6 @@ static json_t *whole_json(const struct lambda_job *self, const struct map_lambda
         parked__show(document, &self->job, lambda, notes);
     if (document != NULL)
         lambda_status__add_health(document, self->job.client->map, lambda);
-    if (document != NULL && lambda->missed_ns != 0)
-        (void)json_object_set_new(document, OUTDATED,
-                                  outdated_by_lag(self->job.client->map, NULL, 0, self->job.grants));
     if (document != NULL && self->job.grants != NULL)
         lambda_status__hide_shards(document, self->job.client->map, lambda);
     return document;
@@ -166,14 +162,10 @@ static void add_warning(struct lambda_job *self, const char *text)
 
 static void uploaded_answer(struct lambda_job *self, const char *state)
 {
-    const struct map *map = self->job.client->map;
-    const struct map_lambda *lambda = self->replaces ? map_lambda_find(map, self->job.name) : NULL;
-    const struct withdrawn_range range = {self->from_ns, MIN(self->to_ns, REPLACE_NO_END)};
-    json_t *outdated = lambda != NULL ? outdated_by_replace(map, lambda, range, self->job.grants) : NULL;
-    job__answer_document(&self->job, json_pack("{s:s, s:I, s:s, s:s, s:O*, s:o*, s:o*}", "name", self->job.name,
-                                               "version", (json_int_t)self->version, "sha256", self->sha256, "state",
-                                               state, "warning", self->warning, LAMBDA_PINS,
-                                               lambda_pins_show(self->pinning.pins), OUTDATED, outdated));
+    job__answer_document(&self->job,
+                         json_pack("{s:s, s:I, s:s, s:s, s:O*, s:o*}", "name", self->job.name, "version",
+                                   (json_int_t)self->version, "sha256", self->sha256, "state", state, "warning",
+                                   self->warning, LAMBDA_PINS, lambda_pins_show(self->pinning.pins)));
 }
 
 /* What a node says of the version that was uploaded. */

@@ -7,7 +7,6 @@
 
 #include "api/sluice_removal.h"
 #include "client/grants__.h"
-#include "client/lambda/backfill/outdated.h"
 #include "client/lambda/backfill/pinning__.h"
 #include "client/lambda/lambda__.h"
 #include "client/objects/objects__.h"
@@ -162,7 +161,6 @@ struct parked_job {
     struct writing writes[WRITES_MAX];
     unsigned in_flight;
     json_int_t events;           /* done */
-    uint64_t earliest;           /* the lowest event time of their origins; 0: none */
     unsigned busy, unrepeatable; /* left alone: they are being replayed, or can't be */
     bool contended;              /* this pass has met a node's retry */
     unsigned passes;             /* that are over */
@@ -205,13 +203,9 @@ static uint32_t left_ms(const struct job *job)
 
 static void finish(struct parked_job *self)
 {
-    const struct map *map = self->job.client->map;
-    const struct map_lambda *lambda = self->events > 0 && !self->skip ? map_lambda_find(map, self->job.name) : NULL;
-    json_t *outdated = lambda != NULL ? outdated_by_lag(map, lambda, self->earliest, self->job.grants) : NULL;
     if (self->events > 0 || self->key == NULL)
-        job__answer_document(&self->job,
-                             json_pack("{s:s, s:I, s:o*, s:o*}", "name", self->job.name, "events", self->events,
-                                       LAMBDA_PINS, lambda_pins_show(self->pinning.pins), OUTDATED, outdated));
+        job__answer_document(&self->job, json_pack("{s:s, s:I, s:o*}", "name", self->job.name, "events", self->events,
+                                                   LAMBDA_PINS, lambda_pins_show(self->pinning.pins)));
     else if (self->busy > 0)
         job__fail(&self->job, SLUICE_CONFLICT, "it is being replayed; see the lambda's status for the result");
     else if (self->unrepeatable > 0)
@@ -323,9 +317,6 @@ static bool chosen(struct parked_job *self, const struct sluice_object *note, co
     bool busy = meant && replaying(note, lambda),
          unrepeatable = meant && !self->skip && (lacks_input || json_object_get(event, SKIPPED) != NULL);
     self->contended |= busy && parked_is_automatic(event);
-    const uint64_t event_time = parked_event_time(event);
-    if (meant && !busy && !unrepeatable && event_time != 0 && (self->earliest == 0 || event_time < self->earliest))
-        self->earliest = event_time;
     json_decref(event);
     self->busy += busy;
     self->unrepeatable += unrepeatable;

@@ -4,7 +4,6 @@
 
 #include <pthread.h>
 
-#include "client/lambda/backfill/outdated.h"
 #include "gateway/mirror/local__.h"
 #include "gateway/mirror/page.h"
 #include "protocol/event_time/corrections.h"
@@ -68,36 +67,15 @@ bool source__read(struct local_store *store, const struct map_mirror *end, const
 
 /* At a source: adds the watermark of its pools to the page, unless `wanted` is 0. */
 bool watermark__read(struct local_store *store, const struct map_mirror *end, uint64_t wanted, struct page *page);
-/* How a version, whose key lacks the prefix, finds its pool at the target. */
-struct arrival {
-    bool is_source; /* the pool lists the mirror, and takes what the source took in time */
-    bool is_final;  /* its event time may be */
-};
-struct arrival watermark__arrival(const struct local_store *store, const struct map_mirror *end, const json_t *state,
-                                  const struct sluice_object *version);
+/* Does the target's pool of this version, whose key lacks the prefix, list the mirror as a source? */
+bool watermark__is_source(const struct local_store *store, const struct map_mirror *end,
+                          const struct sluice_object *version);
 /* At a target, once the page's versions are stored. False: no memory. */
 bool watermark__note(json_t *state, const struct page *page);
 void watermark__forget(json_t *state);
 /* The first event time that the target does not know to be final. 0: no pool lists the mirror as a source. */
 uint64_t watermark__wanted(const struct local_store *store, const struct map_mirror *end, const json_t *state);
 void watermark__report(struct local_store *store, const struct map_mirror *end, const json_t *state);
-
-/* --- advice.c --- */
-
-/* What the versions of one page have outdated. Set the first two members. */
-struct advice {
-    const struct map_mirror *end;
-    const json_t *state;
-    uint64_t late;
-    struct outdated causes[OUTDATED_BY_WITHDRAWAL + 1];
-};
-/* The version's key lacks the prefix. `is_new`: the shard has not skipped it. */
-bool advice__note(struct advice *self, struct local_store *store, const struct sluice_object *version, bool is_new);
-/* Adds it to the state, and logs it if that is due. False: no memory. */
-bool advice__record(const struct advice *self, const struct local_store *store, json_t *state, bool more_follows);
-void advice__free(struct advice *self);
-/* The backfills that are still due, in the order in which to run them. NULL: none. */
-json_t *advice__list(const struct map *map, const json_t *state);
 
 /* --- acknowledge.c --- */
 
@@ -117,8 +95,7 @@ bool source__acknowledge(struct local_store *store, const struct map_mirror *end
  *   keep                listings delete no key whose latest version arrived by this local time
  *   upload              of the large version that is arriving
  *   final, next_final   the source's watermark as far as it has arrived, and one that waits for the position
- *   wanted              see watermark__wanted; it is not stored
- *   advice              see advice.c; it is only stored */
+ *   wanted              see watermark__wanted; it is not stored */
 json_t *target__store(struct local_store *store, const struct map_mirror *end, struct slice bytes);
 /* Sets "keep" to the present. The target may have the last copy of keys that a restored source lacks. */
 bool target__keep(struct local_store *store, const char *name);
@@ -145,8 +122,7 @@ bool gaps__concern(const json_t *gap, uint64_t time_ns, const char *name, bool i
 
 /* Stores up to LOCAL_BATCH versions, whose keys lack the prefix. Those that are there already are skipped, and
  * only those with `late` can be late. */
-bool writes__store(struct local_store *store, const char *prefix, const struct sluice_object *versions, size_t count,
-                   struct advice *advice);
+bool writes__store(struct local_store *store, const char *prefix, const struct sluice_object *versions, size_t count);
 /* Stores the chunk that a page has, and with the last one its version. NOT_FOUND: the state's upload has expired. */
 bool writes__store_chunk(struct local_store *store, const struct map_mirror *end, const struct page *page,
                          json_t *state);

@@ -145,8 +145,6 @@ static json_t *describe(const struct local_store *store, const struct sluice_ans
                                 json_sprintf("the target ran a release before 0.6.0 and could not apply corrections, "
                                              "most recently of %s; it keeps the superseded readings",
                                              member_text(uncorrected, "key"))) == 0;
-    json_auto_t *outdated = advice__list(sluice__map(store->client), view.state);
-    good = good && (outdated == NULL || json_object_set(json, OUTDATED, outdated) == 0);
     const json_t *gaps = json_object_get(view.state, "gaps");
     for (size_t i = 0; good && i < json_array_size(gaps); i++) {
         json_t *gap = json_object();
@@ -199,24 +197,6 @@ bool status__get(struct local_store *store, struct mirror_task *task)
     return good;
 }
 
-static void emit_outdated(struct prometheus *page, const struct map *map, const struct view *views)
-{
-    bool has_begun = false;
-    for (size_t i = 0; i < map->mirror_count; i++) {
-        json_auto_t *list = advice__list(map, views[i].state);
-        if (list != NULL && !has_begun)
-            prometheus_begin(
-                page, "sluice_mirror_outdated_results",
-                "1 until the results that the mirror has outdated are recomputed; see sluice mirror show.");
-        has_begun |= list != NULL;
-        for (size_t k = 0; k < json_array_size(list); k++)
-            prometheus_integer(page,
-                               PROMETHEUS_LABELS({"mirror", .text = map->mirrors[i].name},
-                                                 {"lambda", .text = member_text(json_array_get(list, k), "lambda")}),
-                               1);
-    }
-}
-
 void status__emit_metrics(struct local_store *store, const struct sluice_answer *records, struct emit *out)
 {
     static const struct {
@@ -242,7 +222,6 @@ void status__emit_metrics(struct local_store *store, const struct sluice_answer 
                                               {"role", .text = map->mirrors[i].target ? "target" : "source"}),
                             (double)views[i].figures[figure] / (figure == LAG_MS ? 1000 : 1));
     }
-    emit_outdated(&page, map, views);
     for (size_t i = 0; i < count; i++)
         view_free(&views[i]);
 }

@@ -15,16 +15,16 @@ static bool add_to(json_t *state, const char *name, uint64_t amount)
 }
 
 static bool store_records(struct local_store *store, const struct map_mirror *end, const struct page *page,
-                          struct advice *advice, uint64_t *total)
+                          uint64_t *total)
 {
     struct sluice_object versions[LOCAL_BATCH];
     for (size_t offset = 0; offset < page->records.size;) {
         size_t count = 0;
         while (count < LOCAL_BATCH && page_next_record(page, &offset, &versions[count])) {
-            versions[count].late |= !watermark__arrival(store, end, advice->state, &versions[count]).is_source;
+            versions[count].late |= !watermark__is_source(store, end, &versions[count]);
             count += versions[count].deleted || versions[count].data != NULL;
         }
-        if (!writes__store(store, end->prefix, versions, count, advice))
+        if (!writes__store(store, end->prefix, versions, count))
             return false;
         *total += count;
     }
@@ -36,7 +36,6 @@ static bool store_records(struct local_store *store, const struct map_mirror *en
 struct sweep {
     const struct map_mirror *end;
     const struct page *page;
-    struct advice *advice;
     struct settings settings;
     uint64_t keep_ns;
     size_t offset; /* of the page's first record that is not before the current key */
@@ -85,13 +84,12 @@ static bool delete_unlisted(struct local_store *store, struct sweep *self, const
                                                       .object_time_ns = page->from.cut};
         memcpy(self->after, local->objects[i].key, local->objects[i].key_size + 1);
     }
-    return writes__store(store, self->end->prefix, deletes, count, self->advice);
+    return writes__store(store, self->end->prefix, deletes, count);
 }
 
-static bool sweep(struct local_store *store, const struct map_mirror *end, const struct page *page,
-                  struct advice *advice, uint64_t keep_ns)
+static bool sweep(struct local_store *store, const struct map_mirror *end, const struct page *page, uint64_t keep_ns)
 {
-    struct sweep self = {.end = end, .page = page, .advice = advice, .keep_ns = keep_ns};
+    struct sweep self = {.end = end, .page = page, .keep_ns = keep_ns};
     bool good = settings__read(store, json_object_get(end->document, "options"), &self.settings);
     (void)snprintf(self.after, sizeof(self.after), "%s%s", end->prefix, page->from.key);
     while (good && !self.done && !self.settings.filter.no_deletes) {
@@ -122,29 +120,24 @@ static bool note_ahead(json_t *state, const struct position *position, uint64_t 
            json_object_set_new(state, "ahead", json_integer(ahead)) == 0;
 }
 
-static bool apply(struct local_store *store, const struct map_mirror *end, struct page *page, struct advice *advice,
-                  json_t *state)
+static bool apply(struct local_store *store, const struct map_mirror *end, struct page *page, json_t *state)
 {
-    struct sluice_object chunk;
     uint64_t local_ns = sluice_time_ns(store->client), count = 0;
     if (page->large_size == 0) {
-        if (!store_records(store, end, page, advice, &count))
+        if (!store_records(store, end, page, &count))
             return false;
     } else if (writes__store_chunk(store, end, page, state)) {
         count = page->to.offset == 0;
-        if (count > 0 && page_next_record(page, &(size_t){0}, &chunk) && !advice__note(advice, store, &chunk, false))
-            return false;
     } else if (store->status == SLUICE_NOT_FOUND || store->status == SLUICE_CONFLICT) {
         page->to = page->from;
         page->to.large = page->to.offset = 0;
     } else {
         return false;
     }
-    if (page->from.cut != 0 && page->gap == 0 && !sweep(store, end, page, advice, member_number(state, "keep")))
+    if (page->from.cut != 0 && page->gap == 0 && !sweep(store, end, page, member_number(state, "keep")))
         return false;
     bool noted = gaps__note(state, page) && note_ahead(state, &page->to, local_ns) && watermark__note(state, page) &&
-                 advice__record(advice, store, state, page->more) && add_to(state, "versions", count) &&
-                 add_to(state, "bytes", page->records.size) &&
+                 add_to(state, "versions", count) && add_to(state, "bytes", page->records.size) &&
                  json_object_set_new(state, "position", position_json(&page->to)) == 0;
     return noted || local__no_memory(store);
 }
@@ -168,10 +161,7 @@ static bool advance(struct local_store *store, const struct map_mirror *end, str
         return local__fail(store, SLUICE_INVALID, "%s", why);
     if (!position_read(json_object_get(state, "position"), &position) || !position_equal(&position, &page.from))
         return true;
-    struct advice advice = {.end = end, .state = state};
-    const bool applied = apply(store, end, &page, &advice, state);
-    advice__free(&advice);
-    if (!applied)
+    if (!apply(store, end, &page, state))
         return false;
     if (local__save(store, end->id, "state", state, version)) {
         watermark__report(store, end, state);
@@ -185,10 +175,10 @@ json_t *target__store(struct local_store *store, const struct map_mirror *end, s
 {
     uint64_t version;
     json_auto_t *state = local__load(store, end->id, "state", &version);
+    json_object_del(state, "advice"); /* of 0.7.0; it names lambdas, which the other cluster must not learn */
     if (state == NULL || !local__has_end(store, end) || !advance(store, end, bytes, state, version))
         return NULL;
     const uint64_t wanted = watermark__wanted(store, end, state);
-    json_object_del(state, "advice"); /* the other cluster must not learn of this one's lambdas */
     return wanted == 0 || member_set_number(state, "wanted", wanted) || local__no_memory(store) ? json_incref(state)
                                                                                                 : NULL;
 }

@@ -76,22 +76,18 @@ static struct names names_of(const struct local_store *store, const struct map_m
     return self;
 }
 
-struct arrival watermark__arrival(const struct local_store *store, const struct map_mirror *end, const json_t *state,
-                                  const struct sluice_object *version)
+bool watermark__is_source(const struct local_store *store, const struct map_mirror *end,
+                          const struct sluice_object *version)
 {
     char key[PREFIX_BYTES + WIRE_KEY_BYTES_MAX];
     const size_t size = (size_t)snprintf(key, sizeof(key), "%s%.*s", end->prefix, (int)version->key_size, version->key);
     const struct map_pool *pool = map_pool_of(sluice__map(store->client), key, size);
     const struct map_timing timing = pool != NULL ? map_key_timing(pool, key, size) : (struct map_timing){0};
     if (timing.lateness_ns == 0)
-        return (struct arrival){0};
+        return false;
     struct names names = unlisted_names(end);
     find_names(&names, &timing);
-    const uint64_t now = sluice_now_ns(store->client), time = version->object_time_ns;
-    const bool is_source = names.is_listed[0] || names.is_listed[1];
-    return (struct arrival){.is_source = is_source,
-                            .is_final = time < now - MIN(now, timing.lateness_ns) ||
-                                        (is_source && time <= member_number(state, "final"))};
+    return names.is_listed[0] || names.is_listed[1];
 }
 
 /* A waiting watermark is not replaced by later ones, or a steady lag would never let one pass. */

@@ -74,11 +74,10 @@ static void start(struct local_store *store, const char *prefix, const struct sl
 
 /* All earlier versions have been stored or skipped, so this one may be repeated without naming its predecessor. */
 static bool settle(struct local_store *store, const char *prefix, const struct sluice_object *version,
-                   struct sluice_answer **answer, bool *is_new)
+                   struct sluice_answer **answer)
 {
     static const bool never;
     struct sluice_object attempt = *version;
-    *is_new = false;
     while (!local__finish(store, answer)) {
         enum sluice_status status = store->status;
         if (status == SLUICE_CONDITION_FAILED ||
@@ -94,7 +93,6 @@ static bool settle(struct local_store *store, const char *prefix, const struct s
             (void)sluice_wait(store->client, &never, BUSY_PAUSE_MS);
         start(store, prefix, &attempt, 0, answer);
     }
-    *is_new = true;
     return true;
 }
 
@@ -108,8 +106,7 @@ static uint64_t previous_time(const struct sluice_object *versions, size_t index
     return 0;
 }
 
-bool writes__store(struct local_store *store, const char *prefix, const struct sluice_object *versions, size_t count,
-                   struct advice *advice)
+bool writes__store(struct local_store *store, const char *prefix, const struct sluice_object *versions, size_t count)
 {
     struct sluice_answer *answers[LOCAL_BATCH];
     for (size_t i = 0; i < count; i++)
@@ -119,11 +116,10 @@ bool writes__store(struct local_store *store, const char *prefix, const struct s
         return false;
     for (size_t i = 0; i < count; i++)
         start(store, prefix, &versions[i], previous_time(versions, i), &answers[i]);
-    bool good = true, is_new;
+    bool good = true;
     for (size_t i = 0; i < count; i++) {
         if (good) {
-            good = settle(store, prefix, &versions[i], &answers[i], &is_new) &&
-                   advice__note(advice, store, &versions[i], is_new);
+            good = settle(store, prefix, &versions[i], &answers[i]);
         } else {
             sluice_await(store->client, &answers[i]);
             sluice_answer_free(answers[i]);
@@ -170,7 +166,7 @@ bool writes__store_chunk(struct local_store *store, const struct map_mirror *end
     size_t offset = 0;
     if (!page_next_record(page, &offset, &chunk) || chunk.data == NULL)
         return local__fail(store, SLUICE_INVALID, "the page has no chunk");
-    chunk.late |= !watermark__arrival(store, end, state, &chunk).is_source;
+    chunk.late |= !watermark__is_source(store, end, &chunk);
     prepare(store, end->prefix, &chunk, &put);
     return store_chunk(store, page, &put, state) || name_key(store, end->prefix, &chunk);
 }

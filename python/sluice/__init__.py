@@ -36,7 +36,7 @@ from .signals._join import Signal
 __version__ = "0.8.0"
 __all__ = [
     "Aligned", "AsyncClient", "AsyncWatch", "BulkResult", "Busy", "CallFailed", "Client", "ConditionFailed", "Conflict", "Delete", "Deleted", "Error",
-    "Forbidden", "Gone", "Group", "InputWarning", "Invalid", "Listing", "NotFound", "Object", "OutcomeUnknown", "Outdated", "Patch", "Put",
+    "Forbidden", "Gone", "Group", "InputWarning", "Invalid", "Listing", "NotFound", "Object", "OutcomeUnknown", "Patch", "Put",
     "Query", "QuotaExceeded", "Resampler", "Row", "Signal", "Snapshot", "StorageFull", "Tensor", "TooLarge", "Unauthenticated", "Unavailable",
     "Unprocessable", "Watch", "align", "decode", "encode",
 ]
@@ -45,13 +45,12 @@ _register.with_fsspec()
 
 if TYPE_CHECKING:
     from ._async import AsyncClient, AsyncWatch
-    from ._bulk import BulkResult, Outdated
+    from ._bulk import BulkResult
     from ._client import Client
     from ._watch import Watch
 else:
     # Lambdas import this package too, and should not have to load http, ssl and asyncio.
-    _ON_DEMAND = {"Client": "._client", "Watch": "._watch", "AsyncClient": "._async", "AsyncWatch": "._async", "BulkResult": "._bulk",
-                  "Outdated": "._bulk"}
+    _ON_DEMAND = {"Client": "._client", "Watch": "._watch", "AsyncClient": "._async", "AsyncWatch": "._async", "BulkResult": "._bulk"}
 
     def __getattr__(name: str) -> object:
         if name not in _ON_DEMAND:

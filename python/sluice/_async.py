@@ -173,7 +173,6 @@ class AsyncClient:
     list_lambdas = _coroutine(Client.list_lambdas)
     configure_lambda = _coroutine(Client.configure_lambda)
     set_lambda = _coroutine(Client.set_lambda)
-    recompute = _coroutine(Client.recompute)
     control_lambda = _coroutine(Client.control_lambda)
     delete_lambda = _coroutine(Client.delete_lambda)
     cause = _coroutine(Client.cause)

@@ -1,4 +1,4 @@
-"""Bulk writes: records and DataFrames as requests of bounded size, each of which can be retried, and the results that they outdate."""
+"""Bulk writes: records and DataFrames as requests of bounded size, each of which can be retried."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import math
 import string
 import sys
 import uuid
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Any, TypeAlias
 
 from . import _errors, _http, _json, _time
@@ -30,66 +30,13 @@ _to_json = json.JSONEncoder(default=_json.simplify, allow_nan=False, ensure_asci
 _quoted = functools.lru_cache(4096)(json.dumps)
 
 
-@dataclasses.dataclass(frozen=True)
-class Outdated:
-    """A lambda whose results no longer match its inputs between the event times `start` and `end`.
-
-    `Client.recompute` replaces them, and `later_stages` follow by themselves. `obstacle` says why that is impossible.
-    With `unknown_outputs`, the lambda has written nothing yet, so the list may lack the lambdas behind it."""
-
-    name: str
-    start: str
-    end: str
-    stage: int = 0
-    later_stages: tuple[str, ...] = ()
-    obstacle: str | None = None
-    unknown_outputs: bool = False
-
-    @property
-    def command(self) -> str | None:
-        options = f"--from {self.start} --to {self.end} --replace"
-        words = f"{options} -- {self.name}" if self.name.startswith("-") else f"{self.name} {options}"
-        return None if self.obstacle else f"sluice lambda set {words}"
-
-
-class Withdrawn(int):
-    """The number of withdrawn readings, with the lambdas that this has `outdated`."""
-
-    outdated: list[Outdated]
-
-
-def merge_outdated(known: Iterable[Outdated], response: Mapping[str, Any]) -> list[Outdated]:
-    """Adds those of a response, in the order in which to recompute them. "0" sorts before any date, and "now" after."""
-    by_name = {(each.name, each.unknown_outputs): each for each in known}
-    for entry in response.get("outdated", ()):
-        added = Outdated(entry["lambda"], entry["from"], entry["to"], entry["stage"], tuple(entry["later_stages"]), entry.get("obstacle"),
-                         entry.get("unknown_outputs", False))
-        before = by_name.get((added.name, added.unknown_outputs), added)
-        by_name[added.name, added.unknown_outputs] = dataclasses.replace(added, start=min(added.start, before.start), end=max(added.end, before.end))
-    return sorted(by_name.values(), key=lambda each: each.stage)
-
-
-def replace_problems(name: str, backfill: Mapping[str, Any], parked: int) -> list[str] | None:
-    """What has kept a replacing backfill and its later stages from completing. None: they are still running."""
-    if "replace" not in backfill:
-        return [f"{name}: another backfill has taken its place"]
-    stages = backfill["replace"]["later_stages"]
-    running = [each for each in stages if not each["finished"]]
-    if not backfill["finished"] or (running and all(each["enabled"] for each in running)):
-        return None
-    found = [f"{name}: {backfill['gap']}"] if backfill["gap"] else []
-    found += [f"{each['name'] or 'a later stage'}: {each.get('gap', 'it follows once all stages are enabled')}" for each in stages]
-    return found + [f"{name}: {parked} events are parked"] * (parked > 0)
-
-
 @dataclasses.dataclass
 class BulkResult:
     """How many records were stored, and how many were skipped because they were stored already or left out.
 
     `left_out` counts the records that are older than the readings which fill their key's history. `displaced` counts
     those over an hour old that were stored beyond a pool's limit, so that retention removes about as many older versions.
-    `replaced` counts superseded readings, and `conflicts` the records whose key also has another value at their time.
-    `outdated` has the lambdas whose results need `Client.recompute`."""
+    `replaced` counts superseded readings, and `conflicts` the records whose key also has another value at their time."""
 
     stored: int = 0
     skipped: int = 0
@@ -97,7 +44,6 @@ class BulkResult:
     displaced: int = dataclasses.field(default=0, compare=False)
     replaced: int = dataclasses.field(default=0, compare=False)
     conflicts: int = dataclasses.field(default=0, compare=False)
-    outdated: list[Outdated] = dataclasses.field(default_factory=list, compare=False, repr=False)
 
 
 def _line(record: Record) -> Line:
@@ -156,7 +102,6 @@ def put_many(transport: _http.Transport, records: Iterable[Record], options: dic
             result.displaced += counts.get("displaced", 0)
             result.replaced += counts.get("replaced", 0)
             result.conflicts += counts.get("conflicts", 0)
-            result.outdated = merge_outdated(result.outdated, counts)
     except Exception as error:
         if isinstance(error, _errors.OutcomeUnknown):
             error.idempotency_key = identity

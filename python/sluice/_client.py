@@ -8,7 +8,6 @@ import itertools
 import json as json_module
 import os
 import pathlib
-import time as time_module
 import urllib.parse
 import uuid
 import warnings
@@ -18,7 +17,7 @@ from datetime import timedelta
 from typing import IO, TYPE_CHECKING, Any, Literal, TypeAlias, TypeVar, overload
 
 from . import _bulk, _http, _labels, _large, _objects, _query, _shapes, _tensor, _time, _values
-from ._errors import CallFailed, Error, Forbidden, Gone, TooLarge, Unavailable, Unprocessable, warn
+from ._errors import CallFailed, Error, Forbidden, Gone, TooLarge, Unavailable, warn
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
 from ._query import Query, Row
@@ -232,16 +231,12 @@ class Client:
             rows = _shapes.restore(self.get, rows)
         return _bulk.put_many(self._transport, rows, options, idempotency_key)
 
-    def withdraw(self, key: str, start: Time | None = None, end: Time | None = None, *, backfill: bool = False) -> _bulk.Withdrawn:
-        """Supersedes the key's readings with event times from start to end inclusive, and returns their number.
-
-        The number's attribute `outdated` has the lambdas whose results need `recompute`."""
+    def withdraw(self, key: str, start: Time | None = None, end: Time | None = None, *, backfill: bool = False) -> int:
+        """Supersedes the key's readings with event times from start to end inclusive, and returns their number."""
         bounds = {"from": self._resolve(start, "event", key), "to": self._resolve(end, "event", key)}
         query = {name: _time.to_text(time) for name, time in bounds.items() if time is not None}
         response = self.request("POST", _http.path("withdraw", key), query={**query, "backfill": backfill})
-        count = _bulk.Withdrawn(response["withdrawn"])
-        count.outdated = _bulk.merge_outdated((), response)
-        return count
+        return int(response["withdrawn"])
 
     # Reads.
 
@@ -548,31 +543,6 @@ class Client:
         if "warning" in status:
             warn(status["warning"])
         return status
-
-    def recompute(self, outdated: Iterable[_bulk.Outdated] | Mapping[str, Any]) -> None:
-        """Replaces outdated results, and waits until their later stages have followed. Raises Unprocessable if some remain.
-
-        It takes the `outdated` of `put_many` or `withdraw`, or what `put_lambda` or `set_lambda` returns with `replace=True`."""
-        found = []
-        for each in _bulk.merge_outdated((), outdated) if isinstance(outdated, Mapping) else outdated:
-            if each.unknown_outputs:
-                warn(f"lambdas that read the results of {each.name} may remain outdated: {each.obstacle}", each.name)
-                continue
-            if each.obstacle:
-                found.append(f"{each.name}: {each.obstacle}")
-                continue
-            parked = self.get_lambda(each.name)["parked"]
-            self.request("PATCH", _http.path("lambdas", each.name), json={"from": each.start, "to": each.end, "replace": True})
-            while True:
-                status = self.get_lambda(each.name)
-                stopped = [f"{each.name}: it is {status['state']}"] if status["state"] in ("disabled", "failed") else None
-                problems = stopped or _bulk.replace_problems(each.name, status.get("backfill", {}), status["parked"] - parked)
-                if problems is not None:
-                    break
-                time_module.sleep(0.1)
-            found += problems
-        if found:
-            raise Unprocessable("; ".join(found), status=422)
 
     def control_lambda(self, name: str, action: Literal["enable", "disable", "rollback", "promote", "replay", "skip", "cancel-backfill"], *,
                        key: str | None = None, version: int | None = None, pins: Mapping[str, int | str] | None = None) -> dict[str, Any]:

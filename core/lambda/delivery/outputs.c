@@ -18,9 +18,6 @@ void lambda__findings_add(struct lambda__findings *self, const struct lambda__fi
     lower(&self->new_at, more->new_at);
     self->new_is_overdue |= more->new_is_overdue;
     lower(&self->passed_from, more->passed_from);
-    lower(&self->imported_at, more->imported_at);
-    self->imported.amends |= more->imported.amends;
-    self->imported.age_ns = MAX(self->imported.age_ns, more->imported.age_ns);
 }
 
 /* Has a live event waited for longer than this, apart from its own join? */
@@ -39,24 +36,6 @@ static uint64_t event_time_of_result(const struct lambda__event *event, const st
     if ((effect->flags & WIRE_OBJECT_TIME) != 0)
         return effect->object_time;
     return event->replays || event->lambda->options.cut == LAMBDA_CUT_ORIGIN ? event->origin.object_time : 0;
-}
-
-/* Does it come from an import or a correction? The events of an earlier stage's backfill have the same marks, but
- * usually an origin from before the lambda. */
-static bool is_imported(const struct lambda__event *event)
-{
-    const uint32_t marks = run_origin_marks(&event->origin);
-    return marks != 0 && (marks & RUN_ORIGIN_RECOMPUTES) == 0 && lambda__backfill_start(event) == 0 &&
-           ((event->origin.hops == 0 && !event->timer) || event->origin.time > event->lambda->registered_ns);
-}
-
-static void note_imported(struct lambda__findings *self, const struct run_origin *origin, uint64_t event_time)
-{
-    const uint32_t marks = run_origin_marks(origin);
-    lower(&self->imported_at, origin->time);
-    self->imported.amends |= (marks & (RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES)) != 0;
-    if ((marks & RUN_ORIGIN_AMENDS) == 0 && event_time != 0 && event_time < origin->time)
-        self->imported.age_ns = MAX(self->imported.age_ns, origin->time - event_time);
 }
 
 void lambda__outputs_compare(struct lambda__outputs *self)
@@ -112,12 +91,9 @@ void lambda__outputs_note(const struct lambda__event *event, struct lambda__outb
         if (slot->delivery->read_prefixes == NULL)
             continue;
         const uint64_t event_time = event_time_of_result(event, effect);
-        const bool is_unadvised = (self->has_unlisted || event->origin.time <= self->known_at) && is_imported(event);
         if (passed)
             lower(&self->findings.passed_from, event_time);
-        if (is_unadvised)
-            note_imported(&self->findings, &event->origin, event_time);
-        waits = waits || is_unadvised || (event_time != 0 && (passed || has_new_reader(slot, effect)));
+        waits = waits || (event_time != 0 && (passed || has_new_reader(slot, effect)));
     }
     if (!waits)
         return;

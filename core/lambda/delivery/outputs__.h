@@ -6,7 +6,7 @@
 
 #include <stdatomic.h>
 
-#include "protocol/lambda/backfill/impact.h"
+#include "protocol/lambda/graph/stages.h"
 
 struct lambda__event;
 struct lambda__outbox;
@@ -17,8 +17,6 @@ struct lambda__findings {
     uint64_t new_from, new_at; /* the event time at a key that is new to the lambda, and when that run ended */
     bool new_is_overdue;       /* one of those came later than a join of an empty prefix waits */
     uint64_t passed_from;      /* the event time, if the event had been parked or had waited too long for the lambda */
-    uint64_t imported_at;      /* the origin's timestamp, if the advice for its import may have lacked an output */
-    struct impact_results imported;
 };
 
 /* Under the host's lock. */
@@ -27,7 +25,6 @@ struct lambda__outputs {
     struct json_t *listed;                        /* a copy of the map's */
     bool has_unlisted;                            /* the map lacks some of `written` */
     bool is_refused;                              /* and cannot take them, so no result waits until the next map */
-    uint64_t known_at;                            /* after this timestamp, the gateways know all of `listed` */
     struct json_t *listed_joins, *unlisted_joins; /* the map's, and those that it lacks; see joins.h. May be NULL */
     struct json_t *followed;                      /* as joins_followed gives them */
     atomic_bool reach_fan_in;                     /* its results do, through any number of stages; needs no lock */

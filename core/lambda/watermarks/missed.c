@@ -92,19 +92,6 @@ static void suspect_readers(const struct survey *survey, const struct map_lambda
     }
 }
 
-/* Other shards and later events may have any older row of the import, so all of such a lambda's results are suspect. */
-static bool suspect_unadvised(const struct map *map, const struct map_lambda *listed, json_t *outputs,
-                              const struct lambda__findings *findings, json_t *suspects)
-{
-    json_auto_t *before = outputs_before(listed, findings->imported_at - MIN(findings->imported_at, STAGES_MAP_LAG_NS));
-    json_auto_t *names =
-        before != NULL ? impact_of_outputs(map, listed->name, before, outputs, findings->imported, clock_realtime_ns())
-                       : NULL;
-    for (void *at = json_object_iter(names); at != NULL; at = json_object_iter_next(names, at))
-        suspect(suspects, json_object_iter_key(at), 1);
-    return names != NULL;
-}
-
 json_t *missed_suspects(const struct survey *survey, const char *stage, json_t *outputs, bool are_listed,
                         const struct lambda__findings *findings)
 {
@@ -117,8 +104,6 @@ json_t *missed_suspects(const struct survey *survey, const char *stage, json_t *
     known.outputs = outputs;
     if (findings->passed_from != 0 || findings->new_from != 0)
         suspect_readers(survey, listed, &known, findings, suspects);
-    if (findings->imported_at != 0 && !suspect_unadvised(map, listed, outputs, findings, suspects))
-        return NULL;
     /* Until the map has the outputs, a join may still pass the time without the stage. */
     for (const struct map_lambda *each = map->lambdas; are_listed && each < map->lambdas + map->lambda_count; each++) {
         const uint64_t from = (uint64_t)json_integer_value(json_object_get(suspects, each->name));

@@ -101,7 +101,6 @@ static void follow_lambda(struct lambda__outputs *self, const struct map *map, c
         json_decref(self->listed);
         self->listed = json_deep_copy(listed);
     }
-    self->known_at = entry != NULL && entry->output_times != NULL ? output_times_last(entry) + STAGES_MAP_LAG_NS : 0;
     self->has_unlisted = self->is_refused = false;
     self->pause_ns = 0;
     if (entry != NULL)

@@ -4,9 +4,7 @@
 
 #include "api/sluice_bulk.h"
 #include "api/sluice_removal.h"
-#include "client/admin/mirror.h"
 #include "gateway/service/admin/handlers__.h"
-#include "gateway/service/auth/grants.h"
 #include "gateway/service/times.h"
 
 /* The store's own keys refer to each other, so no caller may remove them wholesale, whatever its role. */
@@ -69,29 +67,6 @@ static bool read_event_time(struct service_call *call, const char *name, const c
                             times_convert(call, name, time, true, key, strlen(key), out));
 }
 
-struct withdrawal {
-    struct service_call *call;
-    struct withdrawn_range range;
-};
-
-static void withdrawn(void *arg, const struct sluice_answer *answer)
-{
-    const struct withdrawal self = *(struct withdrawal *)arg;
-    const char *key = service_text(self.call, "key");
-    struct sluice_answer advised = *answer;
-    struct outdated outdated = {0};
-    char *text = NULL;
-    json_auto_t *counts = answer->status == SLUICE_OK ? json_loads(answer->json, 0, NULL) : NULL;
-    free(arg);
-    if (json_integer_value(json_object_get(counts, "withdrawn")) > 0 &&
-        outdated_note(&outdated, sluice__map(self.call->service->client), key, strlen(key), self.range))
-        text = grants_add_outdated(self.call, answer->json, &outdated, OUTDATED_BY_WITHDRAWAL);
-    advised.json = text != NULL ? text : answer->json;
-    self.call->done(self.call->arg, &advised);
-    bytes_free(&outdated.readers);
-    free(text);
-}
-
 void removal__withdraw(struct service_call *call)
 {
     const char *key = service_text(call, "key"), *why = NULL;
@@ -109,13 +84,5 @@ void removal__withdraw(struct service_call *call)
         service_fail(call, HANDLER_DONE(call));
         return;
     }
-    struct withdrawal *self = malloc(sizeof(*self));
-    if (self == NULL) {
-        (void)service_no_memory(call);
-        service_fail(call, HANDLER_DONE(call));
-        return;
-    }
-    *self =
-        (struct withdrawal){call, {request.time_from_ns, request.time_to_ns != 0 ? request.time_to_ns : UINT64_MAX}};
-    sluice_withdraw(call->service->client, &request, withdrawn, self);
+    sluice_withdraw(call->service->client, &request, HANDLER_DONE(call));
 }

@@ -66,17 +66,6 @@ static bool restrict_to(struct service_call *call, bool views)
     return good || service_no_memory(call);
 }
 
-char *grants_add_outdated(const struct service_call *call, const char *counts, const struct outdated *outdated,
-                          enum outdated_cause cause)
-{
-    json_auto_t *grants = NULL;
-    json_auto_t *list = outdated->readers.size > 0 && grants_of(call, true, &grants)
-                            ? outdated_list(outdated, sluice__map(call->service->client), cause, grants)
-                            : NULL;
-    json_auto_t *document = list != NULL ? json_loads(counts, 0, NULL) : NULL;
-    return json_object_set(document, OUTDATED, list) == 0 ? json_dumps(document, JSON_COMPACT) : NULL;
-}
-
 bool grants_restrict(struct service_call *call)
 {
     return restrict_to(call, call->operation->role != AUTH_ADMIN);

@@ -2,7 +2,6 @@
 #ifndef GATEWAY_SERVICE_GRANTS_H
 #define GATEWAY_SERVICE_GRANTS_H
 
-#include "client/lambda/backfill/outdated.h"
 #include "gateway/service/call.h"
 
 /* For an operation with SCOPE_ANYWHERE, restricts the calls of libsluice until grants_leave, as sluice_act_for
@@ -14,8 +13,5 @@ bool grants_restrict(struct service_call *call) SLUICE_MUST_CHECK;
 /* The same with the lambdas that the caller may manage, whatever role the operation needs. */
 bool grants_restrict_to_owned(struct service_call *call) SLUICE_MUST_CHECK;
 void grants_leave(struct sluice_client *client);
-/* The JSON object `counts` with the outdated lambdas that the caller may see, on the heap. NULL: there are none. */
-char *grants_add_outdated(const struct service_call *call, const char *counts, const struct outdated *outdated,
-                          enum outdated_cause cause);
 
 #endif

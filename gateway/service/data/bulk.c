@@ -5,12 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/admin/mirror.h"
 #include "client/bulk/refusals.h"
 #include "client/objects/lateness.h"
 #include "core/base/clock.h"
 #include "core/base/memory/buf.h"
-#include "gateway/service/auth/grants.h"
 #include "gateway/service/data/bulk_rate.h"
 #include "gateway/service/data/data.h"
 #include "gateway/service/rules.h"
@@ -52,8 +50,6 @@ struct bulk_stream {
     struct bulk_rate rate;
     struct service_timer timer; /* armed while the first chunk waits for the rate */
     uint64_t stalled_ns;        /* since when it has got no token; 0: it does not wait */
-    struct outdated outdated;
-    char *advised; /* the counts with the outdated lambdas, or NULL */
     enum sluice_status status;
     char text[2 * SERVICE_WHY_BYTES];
 };
@@ -100,8 +96,6 @@ void bulk_stream_destroy(struct bulk_stream *self)
         return;
     while (self->first != NULL)
         drop_first(self);
-    bytes_free(&self->outdated.readers);
-    free(self->advised);
     free(self);
 }
 
@@ -335,14 +329,6 @@ static bool append(struct bulk_stream *self, const struct sluice_operation *put)
            service_no_memory(self->call);
 }
 
-static bool note_readers(struct bulk_stream *self, const struct sluice_operation *put)
-{
-    const struct withdrawn_range range = {put->object_time_ns, put->object_time_ns};
-    return !put->has_object_time || self->options.refused != NULL ||
-           outdated_note(&self->outdated, sluice__map(self->call->service->client), put->key, put->key_size, range) ||
-           service_no_memory(self->call);
-}
-
 void bulk_stream_set_line(struct bulk_stream *self, uint64_t line)
 {
     self->line = line;
@@ -388,9 +374,9 @@ bool bulk_stream_add(struct bulk_stream *self, struct sluice_operation *put, str
         return true;
     if (allowed && ends_chunk(self, put))
         close_chunk(self);
-    if (!allowed || !(self->last_open || open_chunk(self)) || !append(self, put) || !note_readers(self, put))
+    if (!allowed || !(self->last_open || open_chunk(self)) || !append(self, put))
         return bulk_stream_refuse(self, self->call->status, self->call->why);
-    /* An import of history is no late sensor: its response names the results that it outdates. */
+    /* An import of history is no late sensor. */
     self->has_history |= self->options.refused == NULL && !self->options.replace && exceeds_lateness(self, put);
     self->unrepeatable |= !put->has_object_time && self->options.idempotency_key == NULL;
     bulk_rate_add(&self->rate, self->call->service->client, put->key, put->key_size);
@@ -437,11 +423,5 @@ struct sluice_answer bulk_stream_answer(struct bulk_stream *self)
     add_count(self, "displaced", self->displaced);
     add_count(self, "replaced", self->replaced);
     add_count(self, "conflicts", self->conflicts);
-    const enum outdated_cause cause = self->replaced > 0                            ? OUTDATED_BY_CORRECTION
-                                      : self->options.backfill || self->has_history ? OUTDATED_BY_LATE_IMPORT
-                                                                                    : OUTDATED_BY_IMPORT;
-    if (self->stored > 0 && self->advised == NULL)
-        self->advised = grants_add_outdated(self->call, self->text, &self->outdated, cause);
-    return (struct sluice_answer){
-        .status = SLUICE_OK, .detail = "", .json = self->advised ?: self->text, .at_ns = self->at_ns};
+    return (struct sluice_answer){.status = SLUICE_OK, .detail = "", .json = self->text, .at_ns = self->at_ns};
 }

@@ -4,53 +4,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-bool replace_set_command(json_t *entry)
-{
-    const char *name, *from, *to;
-    return json_object_get(entry, "obstacle") != NULL ||
-           (json_unpack(entry, "{s:s, s:s, s:s}", "lambda", &name, "from", &from, "to", &to) == 0 &&
-            json_object_set_new(
-                entry, "command",
-                name[0] == '-'
-                    ? json_sprintf("sluice lambda set --from %s --to %s --replace -- %s", from, to, name)
-                    : json_sprintf("sluice lambda set %s --from %s --to %s --replace", name, from, to)) == 0);
-}
-
-static int compare_texts(const json_t *a, const json_t *b, const char *name)
-{
-    return strcmp(json_string_value(json_object_get(a, name)) ?: "", json_string_value(json_object_get(b, name)) ?: "");
-}
-
-/* "0" sorts before any date, and "now" after. */
-static bool extend_entry(json_t *known, const json_t *added)
-{
-    if (compare_texts(added, known, "from") < 0)
-        (void)json_object_set(known, "from", json_object_get(added, "from"));
-    if (compare_texts(added, known, "to") > 0)
-        (void)json_object_set(known, "to", json_object_get(added, "to"));
-    return replace_set_command(known);
-}
-
-bool replace_merge(json_t **all, const json_t *more)
-{
-    for (size_t i = 0; i < json_array_size(more); i++) {
-        json_t *added = json_array_get(more, i), *known = NULL;
-        const json_int_t stage = json_integer_value(json_object_get(added, "stage"));
-        size_t at = 0;
-        *all = *all != NULL ? *all : json_array();
-        for (size_t k = 0; k < json_array_size(*all); k++) {
-            json_t *each = json_array_get(*all, k);
-            if (compare_texts(each, added, "lambda") == 0 &&
-                json_object_get(each, OUTDATED_UNKNOWN) == json_object_get(added, OUTDATED_UNKNOWN))
-                known = each;
-            at += json_integer_value(json_object_get(each, "stage")) <= stage;
-        }
-        if (known != NULL ? !extend_entry(known, added) : json_array_insert(*all, at, added) != 0)
-            return false;
-    }
-    return true;
-}
-
 /* --- Ranges --- */
 
 struct window {

@@ -25,14 +25,6 @@
 /* What such a backfill's activity waits for while a withdrawal is refused. */
 #define REPLACE_AWAITS_SPACE "space on a disk, in a quota or in a volatile pool, to withdraw earlier results"
 
-#define OUTDATED "outdated" /* the member of a response that lists the ones which a change calls for */
-/* True in an entry that asks for no backfill, but says that the list may lack the lambdas behind this one. */
-#define OUTDATED_UNKNOWN "unknown_outputs"
-/* Gives an entry of that list its "command", unless it has an "obstacle". False: no memory. */
-bool replace_set_command(struct json_t *entry) SLUICE_MUST_CHECK;
-/* Adds one such list to another, which may be NULL, with one entry of each kind for each lambda. False: no memory. */
-bool replace_merge(struct json_t **all, const struct json_t *more) SLUICE_MUST_CHECK;
-
 static inline bool replace_is_pending(const struct map_background *self)
 {
     return self->replace.phase != REPLACE_NONE && self->replace.phase != REPLACE_DONE && !self->cancelled;

@@ -173,19 +173,6 @@ uint64_t output_times_last(const struct map_lambda *lambda)
     return last;
 }
 
-json_t *outputs_before(const struct map_lambda *lambda, uint64_t time)
-{
-    json_auto_t *known = json_array();
-    bool good = known != NULL;
-    for (size_t i = 0; good && i < json_array_size(lambda->output_times); i++)
-        good = time_at(lambda->output_times, i) >= time ||
-               json_array_append_new(known, json_deep_copy(output_at(lambda->output_times, i))) == 0;
-    for (size_t i = 0; good && i < json_array_size(lambda->outputs); i++)
-        good = has_time(lambda->output_times, json_array_get(lambda->outputs, i)) ||
-               json_array_append_new(known, json_deep_copy(json_array_get(lambda->outputs, i))) == 0;
-    return good ? json_incref(known) : NULL;
-}
-
 /* --- Edges --- */
 
 static size_t regex_start(const char *pattern)

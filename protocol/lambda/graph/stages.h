@@ -52,8 +52,6 @@ bool output_times_valid(const struct json_t *times);
 bool output_times_stamp(struct map_lambda *lambda, uint64_t time) SLUICE_MUST_CHECK;
 /* When the lambda last got an output; 0: unknown. */
 uint64_t output_times_last(const struct map_lambda *lambda);
-/* A new list of outputs that the lambda had before this time. It may lack some that were merged. NULL: no memory. */
-struct json_t *outputs_before(const struct map_lambda *lambda, uint64_t time);
 
 /* The size of the beginning that all keys of the watch share; SIZE_MAX: it matches no key. */
 size_t stages_watch_start(const struct map_watch *watch);

@@ -61,12 +61,6 @@ static void end(void)
     free(last.reply);
 }
 
-static bool was_known(const char *key, uint64_t time)
-{
-    json_auto_t *outputs = outputs_before(named("stage"), time);
-    return outputs_cover(outputs, key, strlen(key));
-}
-
 TestSuite(outputs, .init = begin, .fini = end);
 
 Test(outputs, their_times_outlast_merges_and_new_versions)
@@ -79,8 +73,6 @@ Test(outputs, their_times_outlast_merges_and_new_versions)
     cr_assert_eq(upload("stage", 2, ""), SLUICE_OK);
     cr_assert_eq(json_array_size(named("stage")->output_times), STAGES_TIMES_MAX);
     cr_assert_eq(output_times_last(named("stage")), last.time);
-    cr_assert(was_known("old/a", last.time) && !was_known("old/0/000", last.time));
-    cr_assert(was_known("old/0/000", last.time + 1) && was_known("new/1/199", last.time + 1));
 }
 
 Test(outputs, malformed_times_are_refused)

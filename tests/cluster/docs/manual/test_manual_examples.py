@@ -94,5 +94,5 @@ def test_the_monitoring_page_lists_exactly_the_gateway_metrics(tmp_path):
         status, output = run_shell(script, tmp_path, address)
     assert status == 0, output
     served = set(re.findall(r"(?m)^# TYPE (\w+)", (tmp_path / "metrics").read_text()))
-    conditional = {"sluice_graph_seconds", "sluice_mirror_outdated_results"}
+    conditional = {"sluice_graph_seconds"}
     assert set(re.findall(r"`(sluice_[a-z_]+)`", read("docs/operations/monitoring.md"))) == served | conditional

@@ -1,18 +1,15 @@
-"""Backfills that replace results, and the advice that names them."""
+"""Backfills that replace results."""
 
 import json
 import re
-import shlex
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import grpc
 import pytest
 import sluice
 from delivery_kit import kill_leader, pool, status, upload, wait_idle, wait_status
-from grpc_stubs import pb
 from harness import Cluster, Empty
 from lambda_kit import PATIENCE_S
 
@@ -119,10 +116,6 @@ def pipeline(site: Site, raw: dict[int, int], frames: dict[int, int]) -> None:
     site.await_outputs("total")
 
 
-def commands(stderr: str) -> list[list[str]]:
-    return [shlex.split(line)[1:] for line in stderr.splitlines() if line.startswith("  sluice ")]
-
-
 def test_a_join_is_refused_while_a_disabled_stage_owes_it_results(site: Site) -> None:
     frames = {n: n for n in (1, 5, 9)}
     pipeline(site, {0: 100}, frames)
@@ -192,8 +185,6 @@ def test_it_is_refused_with_a_reason_before_any_result_is_withdrawn(site: Site) 
     detector(site, frames, counts=True)
     done = site.set("detect", "--from", "0", "--replace", code=1)
     assert "keeps state" in done.stderr
-    with pytest.raises(sluice.Unprocessable, match="keeps state"):
-        site.client.recompute([sluice.Outdated(f"{site.name}-detect", "0", "now")])
     with pytest.raises(sluice.Invalid, match="needs from"):
         site.client.set_lambda(f"{site.name}-detect", replace=True)
     source = "from sluice_lambda import every\nevery(3600)(lambda event, context: None)"
@@ -227,7 +218,7 @@ def test_a_refusal_names_a_start_that_works_for_windows(site: Site) -> None:
 
 
 @pytest.mark.long
-def test_the_advice_for_a_join_stays_within_a_short_retention(site: Site) -> None:
+def test_a_join_is_replaced_within_a_short_retention(site: Site) -> None:
     pool(site.cluster, f"{site.name}/weights", lateness="1h", sources=[site.name])
     pool(site.cluster, f"{site.name}/people", retention={"age": "5s"})
     site.install("pair", "--wait-for", f"{site.name}/weights/", "--network")
@@ -242,17 +233,17 @@ def test_the_advice_for_a_join_stays_within_a_short_retention(site: Site) -> Non
     site.await_outputs("pair")
     site.cluster.wait_for(lambda: site.cluster.http().get(f"{site.name}/people/gate", "?version=1").status == 410, PATIENCE_S, "no retention")
     at = pass_by()
-    site.client.recompute(site.client.put_many([(f"{site.name}/weights/scale", 20, at)], replace=True, backfill=True).outdated)
+    site.client.put_many([(f"{site.name}/weights/scale", 20, at)], replace=True, backfill=True)
+    site.set("pair", "--from", f"{at}", "--replace")
     assert site.client.get(f"{site.name}/pairs/gate").decode() == 21
 
 
 @pytest.mark.deep
-def test_what_changes_nothing_gives_no_advice(site: Site) -> None:
+def test_it_is_refused_for_a_deleted_key(site: Site) -> None:
     pipeline(site, {0: 100}, {1: 1})
-    assert not site.client.withdraw(f"{site.name}/raw/scale", PAST + SECOND, PAST + 2 * SECOND, backfill=True).outdated
     site.client.delete(f"{site.name}/weights/scale")
     refused = site.set("calibrate", "--from", "0", "--to", f"{PAST + SECOND}", "--replace", code=1).stderr
-    assert "is deleted" in refused and not commands(refused)
+    assert "is deleted" in refused
 
 
 @pytest.mark.long
@@ -317,25 +308,23 @@ def test_only_a_withdrawal_needs_a_command_to_bring_a_pipeline_up_to_date(site: 
     site.check(raw, frames)
 
     raw[8] = 5
-    assert not site.load("raw/scale", {8: 5}, backfill=True, replace=True).outdated
+    site.load("raw/scale", {8: 5}, backfill=True, replace=True)
     site.check(raw, frames, follows=True)
 
-    done = site.cluster.cli("withdraw", f"{site.name}/cams/gate", "--from", PAST + 19 * SECOND, "--to", PAST + 29 * SECOND, "--backfill")
-    assert [each[2] for each in commands(done.stderr)] == [f"{site.name}-detect"]
-    site.cluster.cli(*commands(done.stderr)[0])
+    site.cluster.cli("withdraw", f"{site.name}/cams/gate", "--from", PAST + 19 * SECOND, "--to", PAST + 29 * SECOND, "--backfill")
+    site.set("detect", "--from", f"{PAST + 19 * SECOND}", "--to", f"{PAST + 29 * SECOND}", "--replace")
     frames = {second: value for second, value in frames.items() if not 19 <= second <= 29}
     site.check(raw, frames)
 
     (site.folder / "old.csv").write_text(f"time,kg\n{PAST + 13 * SECOND},7\n")
-    done = site.cluster.cli("import", site.folder / "old.csv", "--key", f"{site.name}/raw/scale", "--time-column", "time", "--value-column", "kg", "--backfill")
-    assert not commands(done.stderr)
+    site.cluster.cli("import", site.folder / "old.csv", "--key", f"{site.name}/raw/scale", "--time-column", "time", "--value-column", "kg", "--backfill")
     raw[13] = 7
     site.check(raw, frames, follows=True)
 
-    assert not commands(site.set("detect", "--from", "0", "--replace", every=2, factor=3).stderr)
+    site.set("detect", "--from", "0", "--replace", every=2, factor=3)
     people = {second: 3 * value for second, value in frames.items() if value % 2 == 0}
     site.check(raw, people)
-    assert not commands(site.set("calibrate", "--from", "0", "--replace").stderr)
+    site.set("calibrate", "--from", "0", "--replace")
     site.check(raw, people, follows=True)
     assert [status(site.cluster, f"{site.name}-{stage}")["refused"] for stage in SOURCES] == [0] * 4
 
@@ -356,7 +345,8 @@ def test_the_results_of_imports_and_of_late_readings_count(site: Site) -> None:
 def test_results_of_withdrawn_events_that_were_still_waiting_go_too(site: Site) -> None:
     detector(site, {1: 1}, pause=0.2)
     site.load("cams/gate", {n: n for n in range(2, 7)})
-    site.client.recompute(site.client.withdraw(f"{site.name}/cams/gate", PAST + 4 * SECOND, PAST + 5 * SECOND).outdated)
+    site.client.withdraw(f"{site.name}/cams/gate", PAST + 4 * SECOND, PAST + 5 * SECOND)
+    site.set("detect", "--from", f"{PAST + 4 * SECOND}", "--to", f"{PAST + 5 * SECOND}", "--replace")
     assert site.read("people/gate") == [(n, n) for n in (1, 2, 3, 6)]
 
 
@@ -373,17 +363,14 @@ def test_a_window_whose_readings_are_withdrawn_does_not_run(site: Site) -> None:
 
 
 @pytest.mark.deep
-def test_grpc_gets_the_advice_and_a_stage_of_a_graph_can_follow_it(site: Site) -> None:
+def test_it_replaces_the_results_of_a_graphs_stage(site: Site) -> None:
     site.install("detect", "--for-graphs")
     vertex = {"name": "count", "prefix": f"{site.name}/cams/", "lambda": f"{site.name}-detect"}
     site.client.request("PUT", f"/v1/graphs/{site.name}", json={"vertices": [vertex], "edges": []})
     site.load("cams/gate", {1: 1, 2: 2, 3: 3})
     wait_status(site.cluster, f"{site.name}.count", lambda now: now.get("outputs") and now["effects"] == 3)
-    request = pb.WithdrawRequest(key=f"{site.name}/cams/gate", time_from=str(PAST + 3 * SECOND))
-    with grpc.insecure_channel(f"127.0.0.1:{site.cluster.grpc_port}") as channel:
-        (advice,) = channel.unary_unary("/sluice.v1.Store/Withdraw", pb.WithdrawRequest.SerializeToString, pb.WithdrawResponse.FromString)(request).outdated
-    assert (getattr(advice, "lambda"), advice.to) == (f"{site.name}.count", "now")
-    site.cluster.cli(*shlex.split(advice.command)[1:])
+    site.client.withdraw(f"{site.name}/cams/gate", PAST + 3 * SECOND)
+    site.cluster.cli("lambda", "set", f"{site.name}.count", "--from", PAST + 3 * SECOND, "--to", "now", "--replace")
     assert (site.read("people/gate"), site.client.get(f"{site.name}/people/gate").decode()) == ([(1, 1), (2, 2)], 2)
 
 
@@ -469,5 +456,6 @@ def test_a_restore_starts_it_again_and_restored_versions_can_be_replaced(tmp_pat
             wait_status(cluster, f"back-{stage}", lambda now: now["backfill"]["finished"])
         people = {second: 3 * value for second, value in frames.items()}
         site.check(raw, people)
-        site.client.recompute(site.client.withdraw("back/raw/scale", PAST + 10 * SECOND, PAST + 20 * SECOND, backfill=True).outdated)
+        site.client.withdraw("back/raw/scale", PAST + 10 * SECOND, PAST + 20 * SECOND, backfill=True)
+        site.set("calibrate", "--from", f"{PAST + 10 * SECOND}", "--to", f"{PAST + 20 * SECOND}", "--replace")
         site.check({second: value for second, value in raw.items() if not 10 <= second <= 20}, people, follows=True)

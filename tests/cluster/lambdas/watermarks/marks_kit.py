@@ -1,9 +1,5 @@
-"""Imports into a farm, and the marks that they leave on its lambdas."""
+"""Imports into a farm, and lambdas that cannot follow them."""
 
-import shlex
-
-from delivery_kit import wait_status
-from lambda_upload import lambda_status
 from reads_kit import put
 from waiting import wait_for
 from watermarks_kit import Farm, S
@@ -24,20 +20,10 @@ class MarkedFarm(Farm):
 
 
 def load(farm, rows):
-    """The advice for an import of readings whose time is final."""
+    """Imports readings whose time is final."""
     wait_for(lambda: put(farm.client, f"{farm.name}/raw/probe", b"0", S).get("late"), 30, "no time is final")
     rows = [(f"{farm.name}/raw/scale", value, at) for at, value in rows.items()]
-    return sluice.Client(farm.cluster.url).put_many(rows, backfill=True).outdated
-
-
-def follow_marks(store, name, count):
-    marked = wait_status(store, name, lambda now: len(now.get("outdated", [])) == count)["outdated"]
-    doctor = store.cli("doctor", "--only", "cluster", status=None).stdout
-    for each in marked:
-        assert each["command"] in " ".join(doctor.split())
-        store.cli(*shlex.split(each["command"])[1:])
-    assert "outdated" not in lambda_status(store, name)
-    return {each["lambda"] for each in marked}
+    sluice.Client(farm.cluster.url).put_many(rows, backfill=True)
 
 
 def readings(farm, key):

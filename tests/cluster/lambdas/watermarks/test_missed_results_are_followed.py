@@ -18,7 +18,7 @@ def store():
 
 def test_the_first_result_of_a_new_stage(store, tmp_path):
     farm = Farm(store, tmp_path, weights=SHORT)
-    join = farm.join()
+    farm.join()
     farm.cow(1, scale="weights/scale")
     farm.expect([1])
     farm.gate.touch()
@@ -27,7 +27,6 @@ def test_the_first_result_of_a_new_stage(store, tmp_path):
     assert farm.pair(2)["weight"] == 1
     farm.gate.unlink()
     farm.follow([1, 2])
-    assert "outdated" not in lambda_status(store, join)
 
 
 @pytest.mark.deep
@@ -60,6 +59,6 @@ def test_a_replayed_event(store, tmp_path):
     assert farm.pair(2)["weight"] == 1
     wait_status(store, window, lambda now: now.get("outputs"))
     farm.stage()
-    assert "--replace" not in store.cli("lambda", "replay", stage).stderr
+    store.cli("lambda", "replay", stage)
     farm.follow([1, 2, 3])
     store.wait_for(lambda: sum(readings(farm, "sums/scale")) == 6, 60, "the window does not follow")

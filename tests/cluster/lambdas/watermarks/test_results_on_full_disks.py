@@ -12,7 +12,7 @@ from delivery_kit import pool, wait_idle, wait_status
 from harness import Cluster
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda
-from marks_kit import NETWORK, MarkedFarm, follow_marks, load, past_frames
+from marks_kit import NETWORK, MarkedFarm, load, past_frames
 from sluice_cli import start_cli
 from watermarks_kit import Farm, S
 
@@ -68,16 +68,17 @@ def test_a_join_and_a_window_that_become_final_meanwhile(cluster: Cluster, disk:
     cluster.wait_for(lambda: farm.client.get(f"{farm.name}/totals/scale").body == b"1", PATIENCE_S, "the window does not run")
 
 
-def test_the_first_results_of_an_import_mark_the_join_meanwhile(cluster: Cluster, disk: Path) -> None:
+def test_the_first_results_of_an_import_outdate_the_join_afterwards(cluster: Cluster, disk: Path) -> None:
     farm = MarkedFarm(cluster, cluster.directory, raw={"lateness": "300ms"}, weights={"lateness": "300ms"})
     join, times = past_frames(farm)
     farm.gate.touch()
-    farm.stage()
+    stage = farm.stage()
     load(farm, {times[0]: 1, times[1]: 2})
     with full(cluster, disk):
         farm.gate.unlink()
-        wait_status(cluster, join, lambda now: "outdated" in now)
-    assert follow_marks(cluster, join, 1) == {join}
+        wait_status(cluster, stage, lambda now: "disk is" in (now["error"] or ""))
+    wait_status(cluster, join, lambda now: now["counters"].get("outdated_runs"))
+    cluster.cli("lambda", "set", join, "--from", "0", "--replace")
     farm.expect([1, 2])
 
 

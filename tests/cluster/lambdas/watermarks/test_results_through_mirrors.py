@@ -1,7 +1,5 @@
 """A mirror passes progress on to its target's joins and windows, whose results follow what it copies."""
 
-import re
-import shlex
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -56,25 +54,6 @@ class Barn:
     def expect(self, cow: int, weight: int | None, totals: list[int]) -> None:
         wait_for(lambda: (self.farm.pair(cow)["weight"], self.totals()) == (weight, totals), PATIENCE_S, f"{weight} does not arrive")
 
-    def warnings(self) -> list[str]:
-        return [line for line in self.target.gateway.log.read_text().splitlines() if f"mirror {self.mirror.name}" in line and "outdates" in line]
-
-    def gauges(self) -> list[str]:
-        page = self.target.http().call("GET", "/metrics").body.decode()
-        return sorted(re.findall(rf'^sluice_mirror_outdated_results{{mirror="{self.mirror.name}.*lambda="(.*)"}} 1', page, re.MULTILINE))
-
-    def recompute(self, names: list[str]) -> None:
-        """Runs the commands of the log."""
-        wait_for(lambda: self.gauges() == names, PATIENCE_S, "the metric does not name the lambdas")
-        shown = self.target.cli("mirror", "show", self.mirror.status()["name"]).stderr
-        for line in self.warnings()[-len(names):]:
-            command = line[line.index("sluice lambda"):]
-            assert command in shown
-            self.target.cli(*shlex.split(command)[1:])
-        wait_for(lambda: not self.gauges(), PATIENCE_S, "the metric stays")
-        self.mirror.catch_up()
-        assert "outdated" not in self.mirror.status()
-
 
 SOURCED = {"lateness": "1h", "sources": ["mirror:{name}/weights"]}
 
@@ -95,10 +74,9 @@ def test_a_broken_link_holds_joins_and_windows_back(sites: tuple[Site, Site], tm
         barn.cow(3)
         barn.mirror.catch_up()
         barn.farm.awaited(barn.join, "a source")  # the scale has not reported
-        assert not barn.warnings()
 
 
-def test_the_target_follows_corrections_and_names_the_command_for_a_withdrawal(sites: tuple[Site, Site], tmp_path: Path) -> None:
+def test_the_target_follows_corrections_and_withdrawals(sites: tuple[Site, Site], tmp_path: Path) -> None:
     barn = Barn(sites, tmp_path, "to", **SOURCED)
     with barn.mirror:
         first = barn.cow(1)
@@ -111,7 +89,8 @@ def test_the_target_follows_corrections_and_names_the_command_for_a_withdrawal(s
         barn.expect(1, 5, [5])
 
         barn.client.withdraw(barn.key, first, first, backfill=True)
-        barn.recompute([barn.window])
+        barn.mirror.catch_up()
+        barn.target.cli("lambda", "set", barn.window, "--from", "0", "--replace")
         barn.expect(1, None, [])
 
         barn.client.put_many([(barn.key, 7, first - S)], backfill=True)
@@ -120,7 +99,6 @@ def test_the_target_follows_corrections_and_names_the_command_for_a_withdrawal(s
         for weight in range(10, 15):
             barn.client.put_many([(barn.key, weight, first - S)], replace=True, backfill=True)
         barn.expect(1, 14, [14])
-        assert len(barn.warnings()) == 1
 
 
 @pytest.mark.long
@@ -154,13 +132,11 @@ def test_readings_that_an_outage_delays_beyond_the_lateness_count(sites: tuple[S
 
 
 @pytest.mark.long
-def test_a_mirror_that_is_no_source_warns_of_late_readings(sites: tuple[Site, Site], tmp_path: Path) -> None:
+def test_doctor_reports_the_late_readings_of_a_mirror_that_is_no_source(sites: tuple[Site, Site], tmp_path: Path) -> None:
     barn = Barn(sites, tmp_path, "to", lateness="1s")
     with barn.mirror:
         barn.client.put(barn.key, 1, event_time=time.time_ns() - 60 * S)
-        remedy = f"add mirror:{barn.farm.name}/weights to its sources"
-        wait_for(lambda: remedy in barn.target.gateway.log.read_text(), PATIENCE_S, "no warning")
+        wait_for(lambda: "1 late reading" in barn.target.cli("doctor", "--only", "cluster", status=None).stdout, PATIENCE_S, "no warning")
         barn.client.put_many([(barn.key, 2, time.time_ns() - 2 * 3600 * S)], backfill=True)
         barn.mirror.catch_up()
         assert [each.version for each in sluice.Client(barn.target.url).history(f"{barn.mirror.into}scale", clock="event")] == [2, 1]
-        assert barn.target.gateway.log.read_text().count(remedy) == 1
