@@ -1,6 +1,7 @@
 /* The node's calls for a feed that involve more than the intake: its lambda's versions and timers. */
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/intake/intake__.h"
+#include "core/lambda/results/withdrawal__.h"
 #include "core/lambda/timers/timed__.h"
 #include "core/versions/readings/corrections.h"
 #include "protocol/event_time/backdated.h"
@@ -109,6 +110,8 @@ static inline bool offer(struct lambda_feed *feed, const struct version *version
 {
     if (wire_key_internal(version->key, version->key_size) && lambda__schedule_watches(feed, version))
         return offer_timer(feed, version, origin);
+    if (version_is_withdrawal(version))
+        return withdrawal__offer(feed, version, origin) != LAMBDA__NO_ROOM;
     if ((run_origin_marks(origin) & RUN_ORIGIN_REPLACES) != 0 && withholds_revision(feed, version, origin))
         return true;
     const struct lambda__offer offered = {.version = version, .origin = origin, .superseded = superseded};

@@ -27,6 +27,7 @@
 #include "protocol/lambda/run_load.h"
 #include "protocol/lambda/run_request.h"
 #include "protocol/map/map.h"
+#include "protocol/query/query.h"
 
 #define LAMBDA_NAME_BYTES_MAX  MAP_LAMBDA_NAME_BYTES_MAX
 #define LAMBDA_FILE_BYTES_MAX  (64u << 20)
@@ -106,6 +107,7 @@ struct lambda_query {
     const char *key;
     uint64_t time, tolerance, from, to, limit;
     bool prefix, by_object_time, descending, values;
+    bool tombstones; /* an instant also has the keys that were deleted then */
     /* A hint for a range by commit timestamp that starts at the cut's time and has no end: many origins will ask for
      * their versions below this prefix, which covers `key`. May be NULL. */
     const char *origin_prefix;
@@ -210,8 +212,8 @@ struct lambda_env {
     /* Sends them concurrently, and sets the status of each. */
     void (*state_write)(void *arg, const struct lambda_call *call, struct lambda_state_write *writes, size_t count);
     /* As sluice__authors in client/lambda/runs/pipeline.h. NULL: no run revises results. */
-    enum sluice_status (*authors)(void *arg, const struct lambda_call *call, const char *key, uint64_t from,
-                                  uint64_t to, struct bytes *out);
+    enum sluice_status (*authors)(void *arg, const struct lambda_call *call, const char *key, struct query_authors span,
+                                  struct bytes *out);
     /* Both NULL: windows do not wait for the lambdas that feed them. */
     enum sluice_status (*writer)(void *arg, const struct lambda_call *call, const char *key, uint64_t version,
                                  struct lambda_writer *out);

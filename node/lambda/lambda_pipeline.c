@@ -13,7 +13,7 @@ struct request {
     struct sluice_call options;
     const char *name; /* of a key or a lambda */
     uint64_t number;  /* a version, an event time or an identity */
-    uint64_t until;   /* the end of the event times that begin at `number` */
+    struct query_authors span;
     const json_t *facts;
     void *out;
     uint64_t map_epoch; /* of the client, when the request began */
@@ -139,13 +139,13 @@ static enum sluice_status run(struct node__lambdas *lambdas, const struct lambda
 static void read_authors(struct sluice_client *client, struct inner_call *call)
 {
     struct request *self = begin(client, call);
-    sluice__authors(client, &self->options, self->name, self->number, self->until, self->out, answered, self);
+    sluice__authors(client, &self->options, self->name, self->span, self->out, answered, self);
 }
 
-static enum sluice_status authors(void *arg, const struct lambda_call *call, const char *key, uint64_t from,
-                                  uint64_t to, struct bytes *out)
+static enum sluice_status authors(void *arg, const struct lambda_call *call, const char *key, struct query_authors span,
+                                  struct bytes *out)
 {
-    return run(arg, call, &(struct request){.name = key, .number = from, .until = to, .out = out}, read_authors);
+    return run(arg, call, &(struct request){.name = key, .span = span, .out = out}, read_authors);
 }
 
 static void read_timing(struct sluice_client *client, struct inner_call *call)

@@ -254,13 +254,14 @@ static enum sluice_status add_own(struct reading *self, const struct lambda_read
     return status;
 }
 
-/* Keeps the last version of each key in a sorted page, unless it is a tombstone. */
-static void keep_last(struct lambda_page *page)
+/* Keeps the last version of each key in a sorted page. */
+static void keep_last(struct lambda_page *page, bool tombstones)
 {
     size_t kept = 0;
     for (size_t i = 0; i < page->count; i++) {
         const struct lambda_object object = page->objects[i];
-        if (object.deleted || (i + 1 < page->count && compare_keys(&object, &page->objects[i + 1]) == 0))
+        if ((object.deleted && !tombstones) ||
+            (i + 1 < page->count && compare_keys(&object, &page->objects[i + 1]) == 0))
             continue;
         page->objects[i] = page->objects[kept];
         page->objects[kept++] = object;
@@ -277,7 +278,8 @@ static enum sluice_status instant(struct reading *self, struct lambda_read read,
     if (!read.by_object_time)
         read.to = self->cut.time;
     /* By the object clock a tombstone may stand after one of the pipeline's own versions. */
-    read.tombstones = merges && read.by_object_time;
+    const bool tombstones = read.tombstones;
+    read.tombstones |= merges && read.by_object_time;
     enum sluice_status status = fetch(self, read);
     if (status != SLUICE_OK)
         return status;
@@ -290,7 +292,7 @@ static enum sluice_status instant(struct reading *self, struct lambda_read read,
     if (merges && page->count > 1)
         qsort(page->objects, page->count, sizeof(*page->objects),
               read.by_object_time ? compare_object_times : compare_versions);
-    keep_last(page);
+    keep_last(page, tombstones);
     for (size_t i = 0; status == SLUICE_OK && read.values && i < page->count; i++)
         if (page->objects[i].time > self->cut.time)
             status = load(self, &page->objects[i], page->objects[i].version);
@@ -401,7 +403,8 @@ static enum sluice_status query_page(struct reading *self, const struct lambda_q
     struct lambda_read read = {.limit = query->limit == 0 ? 0 : query->limit - position->visited,
                                .by_object_time = query->by_object_time,
                                .descending = query->descending,
-                               .values = query->values};
+                               .values = query->values,
+                               .tombstones = query->tombstones};
     memcpy(self->page.cursor, position->cursor, strlen(position->cursor) + 1);
     position->cursor[0] = '\0';
     if (query->kind == LAMBDA_QUERY_NEAREST)

@@ -4,7 +4,6 @@
 
 #include "client/client__.h"
 #include "client/lambda/runs/pipeline.h"
-#include "protocol/lambda/author.h"
 
 struct authors_job {
     struct job job;
@@ -13,32 +12,14 @@ struct authors_job {
     struct bytes *out;
 };
 
-static void ask_page(struct job *job);
-
 static void page_came(struct ask *ask, const struct reply *reply)
 {
     struct authors_job *self = ask->owner;
-    struct authored each;
-    size_t offset = 0, count = 0;
-    int more;
-    if (reply->status == SLUICE_NOT_FOUND || reply->status == SLUICE_GONE) {
-        job__succeed(&self->job);
-        return;
-    }
-    if (reply->status != SLUICE_OK) {
+    if (reply->status != SLUICE_OK && reply->status != SLUICE_NOT_FOUND && reply->status != SLUICE_GONE)
         job__fail_reply(&self->job, reply);
-        return;
-    }
-    for (; (more = authors_next(reply->body, reply->body_size, &offset, &each)) == 1; count++) {
-        self->query.authors.from = each.view.record->object_time;
-        self->query.authors.behind = each.view.record->version;
-    }
-    if (more < 0)
-        job__fail(&self->job, SLUICE_INTERNAL, "the node's response cannot be read");
-    else if (count > 0 && bytes_append(self->out, reply->body, reply->body_size) != SLUICE_OK)
+    else if (reply->status == SLUICE_OK && reply->body_size > 0 &&
+             bytes_append(self->out, reply->body, reply->body_size) != SLUICE_OK)
         job__fail(&self->job, SLUICE_MEMORY, "no memory for the response");
-    else if (count == AUTHORS_PAGE)
-        ask_page(&self->job);
     else
         job__succeed(&self->job);
 }
@@ -55,13 +36,13 @@ static void authors_deinit(struct job *job)
     ask__cancel(&((struct authors_job *)job)->ask);
 }
 
-void sluice__authors(struct sluice_client *client, const struct sluice_call *call, const char *key, uint64_t from,
-                     uint64_t to, struct bytes *out, sluice_done done, void *arg)
+void sluice__authors(struct sluice_client *client, const struct sluice_call *call, const char *key,
+                     struct query_authors span, struct bytes *out, sluice_done done, void *arg)
 {
     struct authors_job *self = job__create(client, sizeof(*self), call, done, arg, authors_deinit);
     if (self == nullptr)
         return;
     self->out = out;
-    self->query = (struct query){.kind = QUERY_AUTHORS, .key = {key, strlen(key)}, .authors = {.from = from, .to = to}};
+    self->query = (struct query){.kind = QUERY_AUTHORS, .key = {key, strlen(key)}, .authors = span};
     job__later(&self->job, ask_page);
 }

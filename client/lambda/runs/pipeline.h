@@ -3,16 +3,17 @@
 #define CLIENT_PIPELINE_H
 
 #include "api/sluice.h"
+#include "protocol/query/query.h"
 
 /* sluice_cause without the cut. If the run handled a timer, "timer" is the version of its record, where that is kept.
  * "event" is null if a client wrote the event. */
 void sluice__writer(struct sluice_client *client, const struct sluice_call *call, const char *key, uint64_t version,
                     sluice_done done, void *arg);
 
-/* Appends all pages of a query_authors (protocol/lambda/author.h) to `out` before it answers OK. Borrows the key. */
+/* Appends the reply to a query_authors (protocol/lambda/author.h) to `out` before it answers OK. Borrows the key. */
 struct bytes;
-void sluice__authors(struct sluice_client *client, const struct sluice_call *call, const char *key, uint64_t from,
-                     uint64_t to, struct bytes *out, sluice_done done, void *arg);
+void sluice__authors(struct sluice_client *client, const struct sluice_call *call, const char *key,
+                     struct query_authors span, struct bytes *out, sluice_done done, void *arg);
 
 struct pipeline_progress {
     uint64_t identity; /* of the lambda */

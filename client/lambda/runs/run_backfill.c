@@ -21,7 +21,7 @@ struct effect {
     struct write__identity as;
     struct wire_precedence precedence;
     uint64_t refused_guard, deadline_ns;
-    uint64_t key_hash;
+    uint64_t key_hash, count_limit;
     uint64_t succeeds; /* the sequence number of an earlier event's write to the key that is under way, or 0 */
     sluice_done done;
     void *arg;
@@ -78,7 +78,7 @@ static void find_predecessor(struct effect *self)
                                   .origin_time = write->origin.time,
                                   .origin_event_time = write->origin.object_time,
                                   .event_time = self->operation.has_object_time ? self->operation.object_time_ns : 0};
-    if (last == NULL || !run_origin_only_dated(&write->origin))
+    if (last == NULL || (!run_origin_only_dated(&write->origin) && run_write_revises(write) == 0))
         return;
     const bool ascends = last->origin_time <= own.origin_time && last->origin_event_time <= own.origin_event_time &&
                          (!evidence_is_of_batch(write->evidence) || last->event_time <= own.event_time);
@@ -175,6 +175,15 @@ static bool place(const struct effect *self, struct sluice_operation *put, struc
     return true;
 }
 
+/* What only joins the history stays right whatever comes between, unless it takes room that the verdict has counted. */
+static bool needs_guard(const struct effect *self)
+{
+    const bool is_alone =
+        target_of(self->write) == 0 && (!is_linked(self) || run_origin_only_dated(&self->write->origin));
+    return self->precedence.verdict != PRECEDENCE_BACKDATED || self->precedence.replaces != 0 ||
+           (self->count_limit != 0 && !is_alone);
+}
+
 /* If the query was refused, so is the write, with the proper reason. */
 static void send_write(void *arg, const struct sluice_answer *answer)
 {
@@ -195,10 +204,8 @@ static void send_write(void *arg, const struct sluice_answer *answer)
         if (self->precedence.verdict == PRECEDENCE_CURRENT) /* nothing keeps the old results out yet */
             ((struct wire_run *)(void *)self->run)->flags |= WIRE_RUN_TOMBSTONE;
     } else if (place(self, &operation, &labels)) {
-        const bool is_plain = self->precedence.verdict == PRECEDENCE_BACKDATED && !self->precedence.replaces &&
-                              target_of(self->write) == 0;
-        as.origin_time = is_plain ? 0 : self->precedence.guard;
-        if (!is_plain && self->succeeds != 0) {
+        as.origin_time = needs_guard(self) ? self->precedence.guard : 0;
+        if (needs_guard(self) && self->succeeds != 0) {
             ((struct wire_run *)(void *)self->run)->flags |= WIRE_RUN_SUCCEEDS;
             as.origin_time = self->succeeds;
         }
@@ -267,12 +274,13 @@ static void query_start(struct job *job)
     struct query_job *self = (struct query_job *)job;
     const struct lambda_write *write = self->effect->write;
     const struct map_pool *pool = map_pool_of(job->client->map, write->key, write->key_size);
+    self->effect->count_limit = pool == NULL ? 0 : map_key_limits(pool, write->key, write->key_size).count;
     self->query = query_dup(&(struct query){
         .kind = QUERY_PRECEDENCE,
         .key = {write->key, write->key_size},
         .precedence = {.origin_time = run_origin_asks(&write->origin) ? write->origin.time : write->backfill_to,
                        .range_end = range_end(job->client->map, write),
-                       .count_limit = pool == NULL ? 0 : map_key_limits(pool, write->key, write->key_size).count}});
+                       .count_limit = self->effect->count_limit}});
     if (self->query == NULL) {
         job__fail(job, SLUICE_MEMORY, "no memory for the request");
         return;

@@ -225,7 +225,9 @@ enum sluice_status change__backfill_cancel(struct edit *edit)
             struct map_replace *replace = &each->background.replace;
             if (replace_is_pending(&each->background))
                 (void)snprintf(replace->refusal, sizeof(replace->refusal), "%s",
-                               "it was cancelled, so its range may lack results; run it again to complete them");
+                               edit->next->level >= RUN_REVISIONS_LEVEL
+                                   ? "it was cancelled, so its range may keep earlier results; run it again"
+                                   : "it was cancelled, so its range may lack results; run it again to complete them");
             each->background.cancelled = each->background.started_ns != 0 && !backfill_is_narrowed(each, true);
             each->from_cancelled = each->from_ns != 0 && !backfill_is_narrowed(each, false);
             for (struct map_background *next = each->background.next; next != NULL; next = next->next)

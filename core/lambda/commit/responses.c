@@ -196,6 +196,9 @@ static void report_refusal(struct lambda__event *event, struct lambda__effect *e
     if (kept && event->outbox.refused == NULL)
         event->outbox.refused = effect;
     slot->statistics.refused++;
+    if (!kept && !effect->remove && effect->flags == WIRE_OBJECT_TIME && effect->if_version > RUN_REVISES_NOTHING &&
+        lambda__event_revises(event)) /* the key is deleted or full, so the earlier result stays */
+        lambda__count(slot, "outdated_runs", 1);
     lambda__say(slot, "%s %s, an effect of %s, was refused%s: %s", lambda__effect_verb(effect), effect->key,
                 lambda__event_label(event).text, kept ? " and is parked" : "", lambda__refusal_reason(event, effect));
 }

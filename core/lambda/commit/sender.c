@@ -80,13 +80,11 @@ void lambda__result_take(struct lambda__event *event)
 
 /* --- Sending --- */
 
-/* 0: nothing can be linked to the write, nor the write to another. An old event's write may need a fresh verdict. */
+/* 0: nothing can be linked to the write, nor the write to another. A delete beside a backfill needs a fresh verdict. */
 static uint32_t link_shard(const struct lambda__event *event, const struct lambda__effect *effect)
 {
     const struct lambda__outbox *outbox = &event->outbox;
-    const bool asks = !lambda__effect_is_total(outbox, effect) &&
-                      ((run_origin_asks(&outbox->origin) && !run_origin_only_dated(&outbox->origin)) ||
-                       (effect->remove && outbox->backfill_to != 0));
+    const bool asks = effect->remove && outbox->backfill_to != 0;
     return outbox->run == 0 || asks || effect->trigger || effect->confirms || effect->source != NULL ||
                    effect->value_size >= LINKED_BYTES_MAX
                ? 0

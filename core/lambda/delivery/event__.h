@@ -14,6 +14,7 @@ enum lambda__purpose {
     LAMBDA__EFFECT,
     LAMBDA__PARK,     /* it is parked */
     LAMBDA__SETTLED,  /* what was parked is handled: the record goes */
+    LAMBDA__SEQUEL,   /* the request for the rest of its work, see results/withdrawal.c */
     LAMBDA__REFUSALS, /* the record of its refused writes, see commit/refusals.c */
     LAMBDA__VALUE,    /* a large value of such a write is stored, or goes */
     LAMBDA__STATE,    /* no effect: a name of the lambda's state that the run has used, see state.c */
@@ -177,6 +178,7 @@ struct lambda__event {
     bool superseded; /* by a newer event of its key: it has no value, and does not run */
     bool replays;    /* asks that a parked event be handled again; its value is the record */
     bool resends;    /* that record has writes, which are sent in place of a run */
+    bool withdraws;  /* that record names withdrawn readings, whose results the run takes back */
     bool automatic;  /* a node has asked for that, and not a user: it gets one attempt */
     bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */
     bool reread;     /* it was deferred */
@@ -244,12 +246,12 @@ static inline bool lambda__event_internal(const struct lambda__event *event)
 {
     return event->replays || event->timer;
 }
-/* May it take the place of an earlier event, or repeat one? A replacing backfill has withdrawn the earlier results. */
+/* May it take the place of an earlier event, or repeat one, although no user has asked for that? */
 static inline bool lambda__event_revises(const struct lambda__event *event)
 {
     return (run_origin_marks(&event->origin) & (RUN_ORIGIN_REPLACES | RUN_ORIGIN_RECOMPUTES)) == RUN_ORIGIN_REPLACES;
 }
-/* Has a restore or a join's follower queued it? See resumed__.h. */
+/* Has a restore, a withdrawal or a join's follower queued it? See resumed__.h. */
 static inline bool lambda__event_resumed(const struct lambda__event *event)
 {
     return event->replays && !wire_key_internal(event->text, event->key_size);

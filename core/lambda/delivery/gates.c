@@ -7,8 +7,10 @@
 
 #include "core/lambda/commit/commit__.h"
 #include "core/lambda/delivery/join__.h"
+#include "protocol/event_time/corrections.h"
 
-#define LEAD_MAX 256U /* the unfinished results of a line; a failover repeats the runs of at most so many */
+#define CONTESTED_NS (20 * NS_PER_MS)
+#define LEAD_MAX     256U /* the unfinished results of a line; a failover repeats the runs of at most so many */
 
 /* Calls to the outside should repeat as rarely as possible. A batch gets fuller while it waits, and its commit says
  * that all earlier events are finished. A lambda that skips prefers a newer event to a queue of results. */
@@ -24,13 +26,39 @@ static bool needs_stored_state(const struct lambda__event *event)
            (event->line->stateful > 0 && (event->lambda->absent || event->ahead->outbox.kind == LAMBDA__RAN_ELSEWHERE));
 }
 
+static bool takes_away(const struct lambda__event *event)
+{
+    const struct lambda__effect *effect = event->outbox.first;
+    while (effect != NULL && !effect->remove && (effect->if_version & RUN_RETRACTS) == 0)
+        effect = effect->next;
+    return effect != NULL;
+}
+
+/* Can the two have the same earlier results? Their runs look for those in the store. A request has no event time. */
+static bool may_share_results(const struct lambda__event *event, const struct lambda__event *other)
+{
+    return event->hash == other->hash && (event->object_time == other->object_time || event->replays || other->replays);
+}
+
+/* Only a retraction is placed rightly by a verdict that has not seen what the results ahead take away. */
+static bool needs_stored_results(const struct lambda__event *event)
+{
+    if (!lambda__event_revises(event))
+        return false;
+    const bool retracts = type_retracts(lambda__event_content_type(event), event->content_type_size);
+    for (const struct lambda__event *ahead = event->ahead; ahead != NULL; ahead = ahead->ahead)
+        if (may_share_results(event, ahead) || (!retracts && takes_away(ahead)))
+            return true;
+    return false;
+}
+
 static bool may_run_ahead(const struct lambda__event *event)
 {
     const struct lambda__line *line = event->line;
     const struct lambda__event *ahead = event->ahead;
     return line->results < lead_of(event->lambda) && !line->troubled && ahead->batch_end == 0 &&
            ahead->outbox.covered == 0 && ahead->lambda == event->lambda && !needs_stored_state(event) &&
-           !lambda__event_revises(event); /* it looks for the results ahead in the store */
+           !needs_stored_results(event);
 }
 
 static bool may_begin(const struct lambda__event *event)
@@ -113,10 +141,42 @@ static void hand_on(struct lambda__event *event)
 
 /* --- Waits --- */
 
+static bool is_under_way(const struct lambda__event *event)
+{
+    return event->state == LAMBDA__READY || event->state == LAMBDA__RUNNING || event->state == LAMBDA__AWAY ||
+           lambda__event_sends(event);
+}
+
+/* Two runs at once would both revise the same result. A line rules that out, but a background backfill has its own
+ * lines, and without an order each event has one. */
+static bool is_contested(const struct lambda__event *event)
+{
+    const struct lambda_feed *own = event->item.feed;
+    if (!lambda__event_revises(event) && own->background == 0)
+        return false;
+    for (const struct lambda__event *older = own->order == LAMBDA__FREE && own->background == 0 ? event->older : NULL;
+         older != NULL; older = older->older)
+        if (may_share_results(event, older))
+            return true;
+    for (struct lambda_feed *feed = own->slot->feeds; feed != NULL; feed = feed->next) {
+        const struct lambda__line *line =
+            feed != own && feed->shard == own->shard ? lambda__line_find(feed, event) : NULL;
+        for (const struct lambda__event *each = line != NULL ? line->first : NULL; each != NULL && is_under_way(each);
+             each = each->behind)
+            if (may_share_results(event, each))
+                return true;
+    }
+    return false;
+}
+
 static bool held_back(struct lambda__event *event)
 {
     const struct lambda *lambda = event->lambda;
     uint64_t due = 0;
+    if (is_contested(event)) {
+        lambda__event_wait(event, LAMBDA__FOR_RETRY, lambda__delivery(event)->now_ns + CONTESTED_NS);
+        return true;
+    }
     if (lambda__joins(lambda) && lambda__join_holds(event))
         return true;
     if (lambda__chain_long(event) && (due = lambda__chain_due(event)) != 0)

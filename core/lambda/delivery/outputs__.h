@@ -27,7 +27,7 @@ struct lambda__outputs {
     bool is_refused;                              /* and cannot take them, so no result waits until the next map */
     struct json_t *listed_joins, *unlisted_joins; /* the map's, and those that it lacks; see joins.h. May be NULL */
     struct json_t *followed;                      /* as joins_followed gives them */
-    atomic_bool reach_fan_in;                     /* its results do, through any number of stages; needs no lock */
+    atomic_bool are_rewritten;                    /* even by a repeat that leaves them equal; needs no lock */
     struct lambda__findings findings;
     bool is_awaited;           /* a result waits for the next round */
     uint64_t rounds, recorded; /* the last round that has begun, and the last one that has succeeded */

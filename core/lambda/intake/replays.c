@@ -6,6 +6,7 @@
 #include "core/lambda/intake/intake__.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/waiting.h"
+#include "protocol/lambda/withdrawn.h"
 
 bool lambda__asks_replay(const struct lambda *lambda, const struct version *version)
 {
@@ -54,6 +55,7 @@ struct lambda__event *lambda__replay_create(struct lambda_feed *feed, struct lam
     if (event != NULL) {
         event->replays = true;
         event->resends = json_object_get(record, PARKED_OUTBOX) != NULL;
+        event->withdraws = !event->resends && json_object_get(record, WITHDRAWN_MEMBER) != NULL;
         event->automatic = parked_is_automatic(record);
         take_origin(event, record);
     }

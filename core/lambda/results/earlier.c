@@ -1,8 +1,12 @@
 #include <jansson.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/lambda/effects/effects__.h"
 #include "core/lambda/results/earlier__.h"
+#include "core/lambda/run/permit__.h"
+#include "core/lambda/timers/timed__.h"
 #include "protocol/event_time/corrections.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/graph/stages.h"
@@ -25,19 +29,34 @@ static struct lambda_call call_of(const struct sluice_context *context)
     return (struct lambda_call){.lambda = context->call.lambda, .deadline_ns = context->call.deadline_ns};
 }
 
-static enum sluice_status page_read(const struct earlier *self, const char *key, uint64_t from, uint64_t to,
-                                    struct versions_page *out)
+/* Stops when it has at least `limit` versions. */
+static enum sluice_status read_up_to(const struct earlier *self, const char *key, struct query_authors span,
+                                     size_t limit, struct versions_page *out)
 {
     struct lambda_host *host = self->context->host;
     const struct lambda_call call = call_of(self->context);
+    enum sluice_status status = SLUICE_OK;
+    struct authored each;
     if (!lambda__env_enter(host))
         return SLUICE_CLOSED;
-    enum sluice_status status = host->options.env.authors(host->options.env.arg, &call, key, from, to, &out->reply);
+    for (size_t at = 0, count = 0, asked = 0; status == SLUICE_OK && count == asked && count < limit;) {
+        status = host->options.env.authors(host->options.env.arg, &call, key, span, &out->reply);
+        asked += AUTHORS_PAGE;
+        for (; status == SLUICE_OK && authors_next(out->reply.data, out->reply.size, &at, &each) == 1; count++) {
+            span.from = each.view.record->object_time;
+            span.behind = each.view.record->version;
+        }
+    }
     lambda__env_leave(host);
-    struct authored each;
     for (size_t at = 0; status == SLUICE_OK && authors_next(out->reply.data, out->reply.size, &at, &each) == 1;)
         status = bytes_append(&out->items, &each, sizeof(each));
     return status == SLUICE_TRIGGER_POOL ? SLUICE_OK : status;
+}
+
+static enum sluice_status page_read(const struct earlier *self, const char *key, uint64_t from, uint64_t to,
+                                    struct versions_page *out)
+{
+    return read_up_to(self, key, (struct query_authors){.from = from, .to = to}, SIZE_MAX, out);
 }
 
 static struct stored_type type_of(const struct authored *version)
@@ -63,8 +82,12 @@ static bool supersedes(const struct authored *later, const struct authored *earl
 static enum sluice_status add_event(struct earlier *self, const struct authored *version)
 {
     const struct wire_record *record = version->view.record;
-    const struct earlier_event event = {record->shard, record->epoch, run_event(record->revision, record->operation),
-                                        version->author->origin.id};
+    const struct earlier_event event = {.shard = record->shard,
+                                        .epoch = record->epoch,
+                                        .number = run_event(record->revision, record->operation),
+                                        .origin = version->author->origin.id,
+                                        .version = record->version,
+                                        .event_time = record->object_time};
     return bytes_append(&self->events, &event, sizeof(event));
 }
 
@@ -104,6 +127,17 @@ enum sluice_status earlier__trace(struct earlier *self, uint64_t version)
     return status;
 }
 
+enum sluice_status earlier__list(struct earlier *self, struct query_authors span)
+{
+    struct versions_page page = {};
+    enum sluice_status status = read_up_to(self, self->key, span, AUTHORS_PAGE, &page);
+    const struct authored *all = (const void *)page.items.data;
+    for (size_t i = 0; status == SLUICE_OK && i < page.items.size / sizeof(*all); i++)
+        status = add_event(self, &all[i]);
+    page_free(&page);
+    return status;
+}
+
 /* --- Their results --- */
 
 static bool equals(const char *text, size_t size, const char *string)
@@ -111,12 +145,18 @@ static bool equals(const char *text, size_t size, const char *string)
     return size == strlen(string) && memcmp(text, string, size) == 0;
 }
 
+/* Its answer belongs to the origin, whichever input or timeout has called the handler. */
+static bool is_fan_in(const struct earlier *self)
+{
+    return (self->context->lambda->timed & LAMBDA__FAN_IN) != 0;
+}
+
 /* `head` is NULL if only the run's origin is known. */
 static bool is_of_event(const struct earlier *self, const struct wire_author *author, const struct evidence_head *head)
 {
     const struct earlier_event *events = (const void *)self->events.data;
     const bool names_event = head != nullptr && (head->flags & EVIDENCE_MEMBER) != 0;
-    const bool by_origin = head == nullptr || (!names_event && (head->flags & EVIDENCE_REPLAY) != 0);
+    const bool by_origin = head == nullptr || is_fan_in(self) || (!names_event && (head->flags & EVIDENCE_REPLAY) != 0);
     const uint64_t number = names_event ? head->event : run_sequence_event(author->sequence);
     for (const struct earlier_event *each = events; each < events + self->events.size / sizeof(*each); each++)
         if (by_origin ? each->origin == author->origin.id
@@ -136,7 +176,7 @@ static bool is_own(const struct earlier *self, const struct authored *version)
          !equals(head.name, head.name_size, lambda->first_name)))
         return false;
     if (self->window == nullptr)
-        return (head.flags & (EVIDENCE_TIMER | EVIDENCE_TRIGGER | EVIDENCE_BATCH)) == 0 &&
+        return (head.flags & ((is_fan_in(self) ? 0 : EVIDENCE_TIMER) | EVIDENCE_TRIGGER | EVIDENCE_BATCH)) == 0 &&
                is_of_event(self, version->author, &head);
     return (head.flags & EVIDENCE_TIMER) != 0 && head.window_start == self->from &&
            equals(head.timer, head.timer_size, self->window) && evidence_next(&reader, &subject) == 1 &&
@@ -145,8 +185,12 @@ static bool is_own(const struct earlier *self, const struct authored *version)
 
 static bool counts(const struct authored *version)
 {
-    return (version->author->flags & (WIRE_AUTHOR_HIDDEN | WIRE_AUTHOR_PATCH)) == 0 &&
-           (version->view.record->flags & WIRE_RECORD_TOMBSTONE) == 0;
+    return (version->author->flags & (WIRE_AUTHOR_HIDDEN | WIRE_AUTHOR_PATCH)) == 0;
+}
+
+static bool is_delete(const struct authored *version)
+{
+    return (version->view.record->flags & WIRE_RECORD_TOMBSTONE) != 0;
 }
 
 /* A copy of versions names no writers, and releases before 0.6.0 stored no evidence. */
@@ -179,10 +223,12 @@ static enum sluice_status add_result(struct earlier *self, const char *key, cons
         .time = record->time,
         .event_time = record->object_time,
         .size = record->value_size,
+        .is_delete = is_delete(version),
         .is_sole = (version->author->flags & WIRE_AUTHOR_SOLE) != 0};
     if (result->key == nullptr || result->type == nullptr)
         return SLUICE_MEMORY;
     *link = result;
+    self->result_count++;
     return SLUICE_OK;
 }
 
@@ -191,36 +237,51 @@ static bool is_retraction(const struct authored *version)
     return type_retracts(version->view.content_type, version->view.record->content_type_size);
 }
 
-/* `retracted` is NULL unless the new run writes the key at that one event time. */
-static enum sluice_status search(struct earlier *self, const char *key, uint64_t from, uint64_t to, uint64_t *retracted)
+/* `own` is the event's last version there, and `end` follows the last of all. A retraction without evidence is that of
+ * a replacing backfill, which acts for the lambda. */
+static void find_fate(const struct authored *own, const struct authored *end, struct earlier_fate *out)
+{
+    const struct authored *later = own;
+    if (!is_retraction(own) && (own->author->flags & WIRE_AUTHOR_HIDDEN) == 0)
+        return;
+    while (!is_retraction(own) && ++later < end && !supersedes(later, own))
+        continue;
+    if (later == own || (later < end && is_retraction(later) && later->evidence == nullptr))
+        out->retracted = later->view.record->time;
+    else
+        *(later < end ? &out->is_replaced : &out->is_withdrawn) = true;
+}
+
+/* `fate` is NULL unless the new run writes the key at that one event time. */
+static enum sluice_status search(struct earlier *self, const char *key, uint64_t from, uint64_t to,
+                                 struct earlier_fate *fate)
 {
     struct versions_page page = {};
     enum sluice_status status = page_read(self, key, from, to, &page);
     const struct authored *all = (const void *)page.items.data, *last = nullptr, *last_own = nullptr;
+    const size_t count = page.items.size / sizeof(*all);
     size_t readings = 0;
-    for (size_t i = 0; status == SLUICE_OK && i < page.items.size / sizeof(*all); i++) {
+    for (size_t i = 0; status == SLUICE_OK && i < count; i++) {
         last_own = is_own(self, &all[i]) ? &all[i] : last_own;
         if (!counts(&all[i]))
             continue;
-        last = &all[i];
-        readings++;
-        if (last == last_own)
-            status = add_result(self, key, last);
+        if (&all[i] == last_own)
+            status = add_result(self, key, last_own);
+        last = is_delete(&all[i]) ? last : &all[i];
+        readings += !is_delete(&all[i]);
     }
-    if (retracted != nullptr && last_own != nullptr && is_retraction(last_own))
-        *retracted = last_own->view.record->time;
-    else if (retracted != nullptr && last_own != nullptr)
-        self->is_overruled |= (last_own->author->flags & WIRE_AUTHOR_HIDDEN) != 0;
-    if (status == SLUICE_OK && retracted != nullptr && readings == 1 && may_be_own(self, last))
+    if (fate != nullptr && last_own != nullptr)
+        find_fate(last_own, all + count, fate);
+    if (status == SLUICE_OK && fate != nullptr && readings == 1 && may_be_own(self, last))
         status = add_result(self, key, last);
     page_free(&page);
     return status;
 }
 
-enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time, uint64_t *retracted)
+enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time, struct earlier_fate *out)
 {
-    *retracted = 0;
-    return search(self, key, time, time, retracted);
+    *out = (struct earlier_fate){};
+    return search(self, key, time, time, out);
 }
 
 enum sluice_status earlier__is_retained(const struct earlier *self, const char *key, uint64_t time, bool *out)
@@ -263,8 +324,12 @@ static enum sluice_status list_candidates(const struct earlier *self, const char
 {
     struct lambda_host *host = self->context->host;
     const struct lambda_call call = call_of(self->context);
-    const struct lambda_query query = {
-        .kind = LAMBDA_QUERY_AT, .key = prefix, .prefix = true, .time = time, .by_object_time = time != 0};
+    const struct lambda_query query = {.kind = LAMBDA_QUERY_AT,
+                                       .key = prefix,
+                                       .prefix = true,
+                                       .time = time,
+                                       .by_object_time = time != 0,
+                                       .tombstones = true};
     struct lambda_position position = {};
     enum sluice_status status;
     if (!lambda__env_enter(host))
@@ -307,4 +372,36 @@ enum sluice_status earlier__search_outputs(struct earlier *self)
         status = search(self, keys + at, self->from, self->to, nullptr);
     bytes_free(&found.keys);
     return status;
+}
+
+/* --- Taking them back --- */
+
+/* The retractions precede the run's own writes, one of which may delete the key. */
+enum sluice_status earlier__retract_rest(const struct earlier *self)
+{
+    struct sluice_context *context = self->context;
+    struct lambda__outbox *outbox = &context->outbox;
+    struct lambda__effect *own = outbox->first, *own_last = outbox->last;
+    int result = 0;
+    outbox->first = outbox->last = nullptr;
+    for (const struct earlier_result *each = self->results; result == 0 && each != nullptr; each = each->next) {
+        const struct lambda__effect retraction = {.key = each->key,
+                                                  .content_type = "",
+                                                  .flags = WIRE_OBJECT_TIME,
+                                                  .object_time = each->event_time,
+                                                  .if_version = RUN_RETRACTS | each->time};
+        if (!each->is_taken && permissions_allow(context->permissions, PERMISSION_WRITE, each->key, strlen(each->key)))
+            result = lambda__effect_add(context, &retraction, nullptr);
+    }
+    *(outbox->last != nullptr ? &outbox->last->next : &outbox->first) = own;
+    outbox->last = own != nullptr ? own_last : outbox->last;
+    return result == 0 ? SLUICE_OK : result == SLUICE_LAMBDA_MEMORY ? SLUICE_MEMORY : SLUICE_TOO_LARGE;
+}
+
+bool earlier__passed(struct sluice_context *context, enum sluice_status status)
+{
+    if (status != SLUICE_OK)
+        (void)snprintf(context->error, sizeof(context->error), "its earlier results cannot be read: %s",
+                       sluice_status_text(status));
+    return status == SLUICE_OK;
 }

@@ -8,7 +8,8 @@
 /* Where an event is in the store. */
 struct earlier_event {
     uint64_t shard, epoch, number;
-    uint64_t origin; /* the ID of its origin */
+    uint64_t origin;              /* the ID of its origin */
+    uint64_t version, event_time; /* 0 unless they were read from the store */
 };
 
 struct earlier_result {
@@ -18,6 +19,7 @@ struct earlier_result {
     const char *type;        /* as stored */
     size_t type_size;
     uint64_t version, time, event_time, size;
+    bool is_delete;
     bool is_sole;  /* its run has written nothing else */
     bool is_taken; /* the caller's: a new result takes its place */
 };
@@ -32,20 +34,32 @@ struct earlier {
 
     struct bytes events; /* struct earlier_event: first the event, then those whose place it has taken */
     bool is_superseded;  /* the event no longer counts */
-    bool is_overruled;   /* another writer has replaced or withdrawn one of its results */
     struct earlier_result *results;
+    size_t result_count;
+};
+
+/* Why the event's last result at a key and an event time no longer counts. All zero: it does, or there is none. */
+struct earlier_fate {
+    uint64_t retracted; /* the commit timestamp of its retraction */
+    bool is_replaced;   /* by a client's correction, or for an event that has superseded this one */
+    bool is_withdrawn;  /* by a client */
 };
 
 /* Fills `events` for a version of the key. It stays empty if retention has removed that. */
 [[nodiscard]] enum sluice_status earlier__trace(struct earlier *self, uint64_t version);
-/* Adds the results at a key and an event time that the new run writes. If the last one there was retracted,
- * `*retracted` is the commit timestamp of that retraction, and otherwise 0. */
+/* Fills `events` with the first AUTHORS_PAGE versions of the key in that span. */
+[[nodiscard]] enum sluice_status earlier__list(struct earlier *self, struct query_authors span);
+/* Adds the results at a key and an event time that the new run writes. */
 [[nodiscard]] enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time,
-                                                 uint64_t *retracted);
+                                                 struct earlier_fate *out);
 /* Does the key's pool still have what was written at that commit timestamp? */
 [[nodiscard]] enum sluice_status earlier__is_retained(const struct earlier *self, const char *key, uint64_t time,
                                                       bool *out);
 /* Adds those from `from` to `to`, at any key below the lambda's outputs. */
 [[nodiscard]] enum sluice_status earlier__search_outputs(struct earlier *self);
+/* Gives the run a retraction for each result that is not taken. */
+[[nodiscard]] enum sluice_status earlier__retract_rest(const struct earlier *self);
+/* False: the status is an error, which context->error now has. */
+bool earlier__passed(struct sluice_context *context, enum sluice_status status);
 
 #endif

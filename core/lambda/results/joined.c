@@ -93,6 +93,8 @@ void joined__note(struct sluice_context *context, const struct lambda_query *que
                                 joined__reads_anew(context, query);
     json_auto_t *keys = json_pack("[s]", query->key);
     read.keys = keys;
+    read.lead_ns =
+        object->object_time_ns > object->time_ns + JOINS_LEAD_NS ? object->object_time_ns - object->time_ns : 0;
     read.first_ns = object->time_ns;
     read.since_ns = MAX(context->call.cut_origin != 0 ? context->call.cut_time : object->time_ns,
                         has_seen_later ? joined__again_at(event) : 0);

@@ -47,6 +47,27 @@ void lambda__member_select(struct sluice_context *context, uint32_t member)
         move_cut(context, &context->batch->members[index]);
 }
 
+/* A delete must also hide a value whose time is later than the event's, as one that a client has written. 0: that is
+ * unknown, so the delete gets its commit timestamp. */
+static uint64_t time_of_delete(struct sluice_context *context, const struct lambda__effect *effect, uint64_t time)
+{
+    const struct lambda_env *env = &context->host->options.env;
+    const struct lambda_call call = {.lambda = context->call.lambda,
+                                     .at = context->call.at,
+                                     .deadline_ns = context->call.deadline_ns,
+                                     .without_value = true};
+    struct lambda_object value = {0};
+    if (time >= call.at || !lambda__env_enter(context->host))
+        return time >= call.at ? time : 0;
+    const enum sluice_status status = env->get(env->arg, &call, effect->key, effect->key_size, 0, &value);
+    if (value.owner != NULL)
+        env->release(env->arg, value.owner);
+    lambda__env_leave(context->host);
+    if (status == SLUICE_OK)
+        return value.deleted ? time : MAX(time, value.object_time);
+    return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? time : 0;
+}
+
 void lambda__members_date(struct sluice_context *context)
 {
     const uint32_t count = MAX(context->event_count, 1);
@@ -55,12 +76,10 @@ void lambda__members_date(struct sluice_context *context)
         const struct sluice_event *event = event_at(context, member - 1);
         const uint64_t time = context->lambda->options.cut == LAMBDA_CUT_ORIGIN ? event->origin_object_time_ns
                                                                                 : event->object.object_time_ns;
-        /* A delete must hide the key's values, whose times may be later than one that a sensor has given. */
-        const bool keeps_own = effect->remove && time != event->origin_time_ns;
-        if (effect->purpose != LAMBDA__EFFECT || keeps_own || (effect->flags & WIRE_OBJECT_TIME) != 0 || time == 0)
+        if (effect->purpose != LAMBDA__EFFECT || (effect->flags & WIRE_OBJECT_TIME) != 0 || time == 0)
             continue;
-        effect->flags |= WIRE_OBJECT_TIME;
-        effect->object_time = time;
+        effect->object_time = effect->remove ? time_of_delete(context, effect, time) : time;
+        effect->flags |= effect->object_time != 0 ? WIRE_OBJECT_TIME : 0;
     }
 }
 

@@ -21,7 +21,7 @@ void lambda__member_join(struct sluice_context *context);
 
 /* For struct sluice_host. */
 int lambda__for_event(struct sluice_context *context, const struct sluice_event *event);
-/* Gives the run's puts that have no event time that of their event, if it has one of its own. */
+/* Gives the run's writes that have no event time that of their event. It blocks if one is a delete. */
 void lambda__members_date(struct sluice_context *context);
 
 #endif

@@ -40,7 +40,7 @@ static struct lambda__effect *word(struct lambda__outbox *outbox, enum lambda__p
     if (effect == NULL || own_key == NULL || own_value == NULL)
         return NULL;
     *effect = (struct lambda__effect){.purpose = purpose,
-                                      .remove = purpose != LAMBDA__PARK,
+                                      .remove = purpose == LAMBDA__SETTLED,
                                       .key = own_key,
                                       .key_size = strlen(key),
                                       .content_type = purpose == LAMBDA__PARK ? PARKED_TYPE : "",
@@ -48,6 +48,20 @@ static struct lambda__effect *word(struct lambda__outbox *outbox, enum lambda__p
                                       .value = own_value,
                                       .value_size = strlen(value)};
     return effect;
+}
+
+static bool append(struct lambda__outbox *outbox, struct lambda__effect *effect)
+{
+    if (effect == NULL)
+        return false;
+    *(outbox->last != NULL ? &outbox->last->next : &outbox->first) = effect;
+    outbox->last = effect;
+    return true;
+}
+
+bool lambda__outbox_request(struct lambda__outbox *outbox, const char *key, const char *record)
+{
+    return append(outbox, word(outbox, LAMBDA__SEQUEL, key, record));
 }
 
 static void note_key(const struct lambda__event *event, char out[NOTE_KEY_BYTES])
@@ -139,12 +153,7 @@ __attribute__((noinline)) static bool add_words(const struct lambda__event *even
     if (lambda__event_resumed(event))
         return true;
     note_key(event, key);
-    struct lambda__effect *settled = word(outbox, LAMBDA__SETTLED, key, "");
-    if (settled == NULL)
-        return false;
-    *(outbox->last != NULL ? &outbox->last->next : &outbox->first) = settled;
-    outbox->last = settled;
-    return true;
+    return append(outbox, word(outbox, LAMBDA__SETTLED, key, ""));
 }
 
 bool lambda__outbox_finish(const struct lambda__event *event, struct lambda__outbox *outbox)

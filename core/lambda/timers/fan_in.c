@@ -3,15 +3,20 @@
  * of the others, sets the timeout. The last one, or else the timeout, calls the handler.
  *
  * Downtime extends a timeout. Nodes differ in what they know of it, so only the timeout's own runs act on that: an
- * input after the original due time never calls the handler, and the timer repeats until it finds them all. */
+ * input after the original due time never calls the handler, and the timer repeats until it finds them all.
+ *
+ * An input that is revised under the same origin can come at any time, and so can several at once. It sets a timer that
+ * answers again, so that those answers follow each other. */
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/lambda/results/earlier__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/downtime__.h"
 #include "core/lambda/timers/fan_in__.h"
+#include "protocol/event_time/corrections.h"
 #include "protocol/lambda/call.h"
 #include "protocol/lambda/restored.h"
 
@@ -50,6 +55,7 @@ static bool scanned(void *arg, const struct lambda_object *object)
     const struct fan_in__input found = {.key = key,
                                         .time = object->time,
                                         .version = object->version,
+                                        .event_time = object->object_time,
                                         .shard = object->shard,
                                         .operation = object->operation,
                                         .deleted = object->deleted};
@@ -95,12 +101,13 @@ int fan_in__scan_key(struct sluice_context *context, const struct run_origin *or
 struct earliest {
     struct fan_in__input *input;
     struct lambda__arena *arena;
+    struct fan_in__input passed; /* the input follows this one */
 };
 
 static bool take_earliest(void *arg, const struct fan_in__input *found)
 {
     const struct earliest *self = arg;
-    if (self->input->time != 0 && !precedes(found, self->input))
+    if ((self->input->time != 0 && !precedes(found, self->input)) || !precedes(&self->passed, found))
         return true;
     const char *key = lambda__arena_text(self->arena, found->key, strlen(found->key));
     if (key == NULL)
@@ -108,6 +115,29 @@ static bool take_earliest(void *arg, const struct fan_in__input *found)
     *self->input = *found;
     self->input->key = key;
     return true;
+}
+
+/* The origin's cut shows no later corrections, so this asks for them. */
+static int is_superseded(struct sluice_context *context, const struct fan_in__input *input, bool *out)
+{
+    struct earlier version = {.context = context, .key = input->key, .from = input->event_time};
+    const enum sluice_status status = earlier__trace(&version, input->version);
+    bytes_free(&version.events);
+    *out = version.is_superseded;
+    return lambda__code_of(status);
+}
+
+static int prefix_read(struct sluice_context *context, const char *prefix, const struct lambda__timer *timer,
+                       struct fan_in__input *out)
+{
+    struct earliest earliest = {.input = out, .arena = &context->arena};
+    for (bool passes = false;; earliest.passed = *out) {
+        *out = (struct fan_in__input){.key = prefix};
+        int result = fan_in__scan(context, &timer->head.origin, prefix, take_earliest, &earliest);
+        if (result != 0 || out->time == 0 || !lambda__answers_again(timer) ||
+            (result = is_superseded(context, out, &passes)) != 0 || !passes)
+            return result;
+    }
 }
 
 /* The inputs of on_all: the origin's first version below each prefix. */
@@ -119,9 +149,7 @@ static int prefixes_read(struct sluice_context *context, const struct lambda__wa
     int result = self->each == NULL ? SLUICE_LAMBDA_MEMORY : 0;
     for (uint32_t i = 0; result == 0 && i < self->count; i++) {
         struct fan_in__input *input = &self->each[i];
-        *input = (struct fan_in__input){.key = prefixes[i].text};
-        result = fan_in__scan(context, &timer->head.origin, prefixes[i].text, take_earliest,
-                              &(struct earliest){input, &context->arena});
+        result = prefix_read(context, prefixes[i].text, timer, input);
         if (input->time != 0 && (self->first == NULL || precedes(input, self->first)))
             self->first = input;
     }
@@ -233,6 +261,23 @@ static int timeout_came(struct sluice_context *context, const struct fan_in__inp
     return lambda__timer_arm(context, &later);
 }
 
+/* Without inputs, the run takes the earlier answer back. */
+static int answer_again(struct sluice_context *context, const struct fan_in__inputs *inputs, struct sluice_event *view)
+{
+    return inputs->first != NULL ? inputs_load(context, inputs, view) : 0;
+}
+
+/* The runs of several inputs can commit in any order, so the due time counts from now. */
+static int input_revised(struct sluice_context *context, struct lambda__timer *timer, uint64_t time)
+{
+    timer->head.since = LAMBDA__ANSWERS_AGAIN;
+    timer->head.origin.cycle_hops =
+        run_origin_cycle_hops(&timer->head.origin) | RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES;
+    timer->head.due = MAX(clock_realtime_ns(), time) + LAMBDA__GATHER_NS;
+    timer->head.slot = (uint32_t)(SLOTS + lambda__mix(timer->head.origin.id) % SLOTS + 1);
+    return lambda__timer_rearm(context, timer);
+}
+
 static int input_came(struct sluice_context *context, const struct fan_in__inputs *inputs, struct lambda__timer *timer,
                       struct sluice_event *view)
 {
@@ -264,6 +309,11 @@ static int input_came(struct sluice_context *context, const struct fan_in__input
     return result != 0 ? result : inputs_load(context, inputs, view);
 }
 
+bool lambda__revises_origin(const struct sluice_event *view, const struct run_origin *origin)
+{
+    return labels_target(view->labels, strlen(view->labels)) > origin->time;
+}
+
 enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, const struct run_origin *origin,
                                   const struct lambda__timer *timeout, struct sluice_event *view)
 {
@@ -276,14 +326,26 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
         return LAMBDA__SKIP;
     timer.head.origin = *origin;
     timer.head.since = timeout != NULL ? timeout->head.since : 0;
+    const bool is_revised = timeout == NULL && lambda__revises_origin(view, origin);
+    const bool is_retraction = timeout == NULL && labels_retract(view->labels, strlen(view->labels));
+    if (is_revised && !timer.timed.listed) {
+        const int armed = input_revised(context, &timer, view->object.time_ns);
+        return armed == 0 ? LAMBDA__SKIP : lambda__timed_fail(context, "repeating the fan-in", armed);
+    }
+    if (is_retraction && is_revised)
+        lambda__count(context->feed->slot, "outdated_runs", 1);
+    if (is_retraction)
+        return LAMBDA__SKIP;
     struct fan_in__inputs inputs = {0};
     int result = timeout == NULL && view->object.version == 0 ? SLUICE_LAMBDA_INVALID
                  : timer.timed.listed
                      ? fan_in__list_read(context, prefixes, &timer, timeout != NULL, &view->object, &inputs)
                      : prefixes_read(context, prefixes, &timer, &inputs);
     if (result == 0)
-        result = timeout == NULL ? input_came(context, &inputs, &timer, view)
-                                 : timeout_came(context, &inputs, timeout, view);
+        result = timeout == NULL                  ? input_came(context, &inputs, &timer, view)
+                 : lambda__answers_again(timeout) ? answer_again(context, &inputs, view)
+                                                  : timeout_came(context, &inputs, timeout, view);
+
     if (result == SLUICE_LAMBDA_GONE && origin->time <= atomic_load(&context->host->copied))
         (void)snprintf(context->error, sizeof(context->error),
                        "the restored inputs of the fan-in are incomplete: the backup lacked their history or origins, "

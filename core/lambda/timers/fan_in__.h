@@ -8,6 +8,7 @@
 struct fan_in__input {
     const char *key;
     uint64_t time, version; /* 0: there is none */
+    uint64_t event_time;
     uint32_t shard, operation;
     bool deleted;
 };

@@ -160,6 +160,13 @@ static int list_parse(struct sluice_context *context, const struct lambda__watch
 
 /* --- Avoiding the scan --------------------------------------------------------------------------------------------*/
 
+/* A list's answer does not follow a result that is revised after the timeout. */
+static void count_unused(const struct sluice_context *context, const struct lambda__timer *timer, bool is_late)
+{
+    const bool is_revised = is_late && lambda__revises_origin(context->event, &timer->head.origin);
+    lambda__count(context->feed->slot, is_revised ? "outdated_runs" : is_late ? "late_inputs" : "extra_inputs", 1);
+}
+
 static bool note_first(void *arg, const struct fan_in__input *input)
 {
     uint64_t *version = arg;
@@ -212,7 +219,7 @@ static bool completes_nothing(struct sluice_context *context, const struct lambd
         return false;
     if (event->time_ns > due || list == NULL) {
         if (list == NULL || !fan_in__extends_to(context, list->time, timer->timed.span, due, event->time_ns))
-            lambda__count(context->feed->slot, list != NULL ? "late_inputs" : "extra_inputs", 1);
+            count_unused(context, timer, list != NULL);
         return true;
     }
     return known.missing[0] != '\0' &&
@@ -300,6 +307,6 @@ int fan_in__list_read(struct sluice_context *context, const struct lambda__watch
     if (result != 0 || needs_list || !has_event(&results, event))
         return result != 0 ? result : SLUICE_LAMBDA_GONE;
     if (!awaited)
-        lambda__count(context->feed->slot, late ? "late_inputs" : "extra_inputs", 1);
+        count_unused(context, timer, late);
     return 0;
 }

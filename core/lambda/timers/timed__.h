@@ -11,7 +11,9 @@
 #define LAMBDA__TIMER_NAME_BYTES 64u
 #define LAMBDA__SPAN_MIN_NS      (10 * NS_PER_MS) /* of a period, a window's size and step, and a timeout */
 #define LAMBDA__SPAN_MAX_NS      (NS_PER_S * 3600 * 24 * 366)
-#define LAMBDA__OVERLAP_MAX      100u /* sliding windows that contain one instant */
+#define LAMBDA__OVERLAP_MAX      100u              /* sliding windows that contain one instant */
+#define LAMBDA__GATHER_NS        (200 * NS_PER_MS) /* in which further changes share the repeat of a window or a fan-in */
+#define LAMBDA__ANSWERS_AGAIN    1u                /* the `since` of the timer that repeats a fan-in */
 #define LAMBDA__INPUTS_MAX       16u
 
 /* Bits of lambda.timed. */
@@ -107,7 +109,15 @@ bool lambda__timer_park(const struct lambda__event *event, struct json_t *note,
 /* --- windows.c, fan_in.c: the parts of lambda__timed_begin, for the registration at `index` -----------------------*/
 
 enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index, const struct run_origin *origin);
+/* For all registrations: a reading of the event's key with this event time was withdrawn. Returns a lambda's code. */
+int lambda__windows_reopen(struct sluice_context *context, uint64_t time);
 enum lambda__begun lambda__window_close(struct sluice_context *context, const struct lambda__timer *timer);
+static inline bool lambda__answers_again(const struct lambda__timer *timer)
+{
+    return timer->timed.kind == LAMBDA__FAN_IN && timer->head.since == LAMBDA__ANSWERS_AGAIN;
+}
+/* Does the event revise or retract a result of its own origin, as after the repeat of a join? */
+bool lambda__revises_origin(const struct sluice_event *view, const struct run_origin *origin);
 /* `timeout` is NULL for a change. */
 enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, const struct run_origin *origin,
                                   const struct lambda__timer *timeout, struct sluice_event *view);

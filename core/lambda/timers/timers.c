@@ -8,7 +8,6 @@
 #include "core/lambda/run/members__.h"
 #include "core/lambda/run/permit__.h"
 #include "core/lambda/timers/timed__.h"
-#include "protocol/event_time/corrections.h"
 #include "protocol/text/hex.h"
 
 /* --- Setting and cancelling ---------------------------------------------------------------------------------------*/
@@ -310,7 +309,7 @@ static enum lambda__begun change_begin(struct sluice_context *context, const str
         if (timed.kind == LAMBDA__WINDOW)
             begun = context->batch != NULL ? windows_open_for_batch(context, i)
                                            : lambda__windows_open(context, i, &event->origin);
-        else if (timed.kind == LAMBDA__FAN_IN && !labels_retract(view->labels, strlen(view->labels)))
+        else if (timed.kind == LAMBDA__FAN_IN)
             begun = lambda__fan_in(context, i, &event->origin, NULL, view);
     }
     return begun == LAMBDA__FAIL ? begun : LAMBDA__CALL;

@@ -11,7 +11,6 @@
 
 #define SLOTS_MAX        65536u
 #define BACKFILL_WAIT_NS (10 * NS_PER_S)
-#define GATHER_NS        (200 * NS_PER_MS) /* in which further changes share a window's next run */
 
 struct search {
     uint64_t found; /* an event time; 0: none */
@@ -168,11 +167,11 @@ static uint32_t slot_of(const struct lambda__timed *timed, uint64_t start, uint6
 }
 
 /* A window that has run does so again if the event changes it. `opened` has the starts of those that it opens. */
-static int reopen(struct sluice_context *context, struct lambda__timer timer, uint32_t marks,
+static int reopen(struct sluice_context *context, struct lambda__timer timer, uint64_t time, uint32_t marks,
                   struct withdrawn_range opened)
 {
     const struct sluice_lambda_object *event = &context->event->object;
-    const uint64_t time = event->object_time_ns, first = first_start(&timer.timed, time);
+    const uint64_t first = first_start(&timer.timed, time);
     const bool is_late = (marks & (RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES)) != 0;
     uint64_t lateness = 0;
     if ((!is_late && event->time_ns < first + timer.timed.span) ||
@@ -180,7 +179,7 @@ static int reopen(struct sluice_context *context, struct lambda__timer timer, ui
         return 0;
     int result = lateness_of(context, &lateness);
     timer.head.origin.cycle_hops = RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES;
-    timer.head.due = event->time_ns + GATHER_NS;
+    timer.head.due = event->time_ns + LAMBDA__GATHER_NS;
     for (uint64_t start = first; result >= 0 && lateness != 0 && start <= time; start += timer.timed.step) {
         timer.head.since = start;
         timer.head.slot = slot_of(&timer.timed, start, lateness);
@@ -193,6 +192,19 @@ static int reopen(struct sluice_context *context, struct lambda__timer timer, ui
             result = lambda__timer_arm(context, &timer);
     }
     return MIN(result, 0);
+}
+
+int lambda__windows_reopen(struct sluice_context *context, uint64_t time)
+{
+    const struct lambda *lambda = context->lambda;
+    const char *key = context->event->object.key;
+    struct lambda__timer timer;
+    int result = 0;
+    for (const struct lambda__watch *watch = lambda->wanted; watch < lambda->wanted + lambda->wanted_count; watch++)
+        if (result == 0 && watch->kind == MAP_WATCH_TIMED && lambda__timer_init(&timer, watch->text, key) &&
+            timer.timed.kind == LAMBDA__WINDOW && pattern_match(watch[-1].pattern, key, strlen(key)))
+            result = reopen(context, timer, time, RUN_ORIGIN_REPLACES, (struct withdrawn_range){1, 0});
+    return result;
 }
 
 enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t index, const struct run_origin *origin)
@@ -215,8 +227,8 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
                  : known != 0 ? old_windows(context, &timer.timed, known, &first, &last, &any)
                               : new_windows(context, &timer.timed, &first, &last, &any);
     if (result == 0 && known == 0)
-        result =
-            reopen(context, timer, marks, any ? (struct withdrawn_range){first, last} : (struct withdrawn_range){1, 0});
+        result = reopen(context, timer, event->object_time_ns, marks,
+                        any ? (struct withdrawn_range){first, last} : (struct withdrawn_range){1, 0});
     /* A window that was empty has no earlier result to replace. */
     timer.head.origin.cycle_hops = recomputes ? marks : marks & ~RUN_ORIGIN_REPLACES;
     if (result != 0)

@@ -11,6 +11,7 @@
 #include "core/lambda/resources/resources__.h"
 #include "core/lambda/results/joined__.h"
 #include "core/lambda/results/revision__.h"
+#include "core/lambda/results/withdrawal__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/evidence__.h"
 #include "core/lambda/run/large__.h"
@@ -131,6 +132,12 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         run->ended_ns = clock_monotonic_ns();
         return resumed == SLUICE_OK;
     }
+    if (event->withdraws) {
+        const bool is_done = withdrawal__run(context, event, &view);
+        lambda__evidence_open(context, event, false);
+        run->ended_ns = clock_monotonic_ns();
+        return is_done;
+    }
     struct lambda__timer fired;
     const struct lambda__timer *timer =
         (event->timer || event->replays) && lambda__timer_open(context, event, &fired, &view) ? &fired : NULL;
@@ -169,6 +176,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         (timed && !lambda__timed_end(context, event, timer)) ||
         (context->outbox.first != NULL && !lambda__values_seal(context)))
         return false;
+    if (may_have_run)
+        revision__called(revision, context, timer);
     if (atomic_load(&host->delivery.level) >= COUNTS_LATE_LEVEL)
         lambda__members_date(context);
     if (!context->repeats && !lambda__totals_protect(context))
@@ -221,7 +230,8 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     const struct lambda__event *event = run->event;
     struct lambda *lambda = event->lambda;
     struct lambda__process *process = NULL;
-    if (lambda->isolated && !event->lost && !event->resends && (process = process_take(host, run, context)) == NULL)
+    if (lambda->isolated && !event->lost && !event->resends && !event->withdraws &&
+        (process = process_take(host, run, context)) == NULL)
         return atomic_load(&run->feed->stopped) ? OUTCOME_DISCARD : OUTCOME_NOWHERE;
     struct lambda__evidence evidence;
     context->evidence = &evidence;

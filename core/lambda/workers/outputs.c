@@ -4,6 +4,7 @@
 #include "core/lambda/patience.h"
 #include "core/lambda/watermarks/missed__.h"
 #include "core/lambda/workers/workers__.h"
+#include "protocol/lambda/backfill/replace.h"
 #include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/graph/stages.h"
 
@@ -69,12 +70,17 @@ uint64_t lambda__outputs_record(struct lambda__slot *slot, const struct survey *
     return self->has_unlisted || self->is_awaited || self->unlisted_joins != NULL ? self->pause_ns : UINT64_MAX;
 }
 
-static bool reaches_fan_in(const struct map *map, const struct map_lambda *lambda)
+/* A fan-in needs all of its inputs again if one of them changes. A replacing backfill would take a result that stays
+ * for that of the superseded event. */
+static bool rewrites_equal(const struct map *map, const struct map_lambda *lambda)
 {
+    for (const struct map_background *each = &lambda->background; each != NULL; each = each->next)
+        if (replace_is_pending(each))
+            return true;
     for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
         for (size_t i = 0; i < each->watch_count; i++)
             if (map_watch_is_fan_in(each->watches[i].kind, each->watches[i].pattern) &&
-                stages_reaches(map, lambda, each))
+                (each == lambda || stages_reaches(map, lambda, each)))
                 return true;
     return false;
 }
@@ -95,7 +101,7 @@ static void follow_joins(struct lambda__outputs *self, const struct map *map, co
 static void follow_lambda(struct lambda__outputs *self, const struct map *map, const struct map_lambda *entry)
 {
     follow_joins(self, map, entry);
-    atomic_store(&self->reach_fan_in, entry != NULL && reaches_fan_in(map, entry));
+    atomic_store(&self->are_rewritten, entry != NULL && rewrites_equal(map, entry));
     const json_t *listed = entry != NULL ? entry->outputs : NULL;
     if (!json_equal(self->listed, listed)) {
         json_decref(self->listed);

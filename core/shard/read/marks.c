@@ -82,7 +82,7 @@ enum sluice_status marks__origin(const struct replica *replica, const struct hos
 {
     const struct run_place place = {replica->group, version->operation, version->time, version->object_time};
     *out = run_origin_of(command, &place);
-    if (replica->triggers || wire_key_internal(version->key, version->key_size))
+    if (replica->triggers || wire_key_internal(version->key, version->key_size) || version_is_withdrawal(version))
         return SLUICE_OK;
     const bool is_result = wire_run_of(command) != NULL;
     const uint32_t old = version_is_backdated(version) ? RUN_ORIGIN_BACKGROUND : 0;

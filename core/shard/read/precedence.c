@@ -362,8 +362,7 @@ static enum sluice_status place_revision(const struct inquiry *self, const struc
         out->verdict = no_place ? PRECEDENCE_NONE : PRECEDENCE_BACKDATED;
     } else if (!no_place && current->object_time == self->query->event_time) {
         out->verdict = PRECEDENCE_CURRENT;
-    } else if (out->verdict == PRECEDENCE_CURRENT && asks(self, RUN_ORIGIN_REPLACES) &&
-               asks(self, RUN_ORIGIN_BACKGROUND)) {
+    } else if (out->verdict == PRECEDENCE_CURRENT && is_repeat(self)) {
         status = evicts_newer(self, latest, &no_place);
         out->verdict = no_place ? PRECEDENCE_NONE : PRECEDENCE_BACKDATED;
     }

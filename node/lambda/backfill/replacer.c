@@ -322,18 +322,7 @@ static enum sluice_status check_inputs(struct replacer *self)
 
 /* --- The phases. Each returns OK if the next one may begin. --- */
 
-static enum sluice_status withdraw_results(struct replacer *self, bool after_run, bool *has_begun)
-{
-    struct bytes plan = {0};
-    enum sluice_status status = replacer__plan(self, after_run, &plan);
-    *has_begun = status == SLUICE_OK;
-    if (status == SLUICE_OK)
-        status = replacer__carry_out(self, &plan);
-    bytes_free(&plan);
-    return status;
-}
-
-static enum sluice_status clear(struct replacer *self, bool *has_begun)
+static enum sluice_status check(struct replacer *self)
 {
     enum sluice_status status = check_state(self);
     if (status == SLUICE_OK)
@@ -344,7 +333,7 @@ static enum sluice_status clear(struct replacer *self, bool *has_begun)
         status = check_outputs(self);
     if (status == SLUICE_OK)
         status = check_inputs(self);
-    return status != SLUICE_OK ? status : withdraw_results(self, false, has_begun);
+    return status != SLUICE_OK ? status : replacer__check_results(self);
 }
 
 static enum sluice_status finish(struct replacer *self)
@@ -355,7 +344,8 @@ static enum sluice_status finish(struct replacer *self)
         status = await_stage(self, self->lambda, &time);
     if (status == SLUICE_OK)
         status = check_outputs(self);
-    return status != SLUICE_OK ? status : withdraw_results(self, true, &(bool){false});
+    /* After a gap, the results that are left may be those of events that are gone. */
+    return status != SLUICE_OK || self->refusal[0] != '\0' ? status : replacer__sweep(self);
 }
 
 /* A deposed leader's permit began before this phase did. */
@@ -372,17 +362,15 @@ static enum sluice_status settle(struct replacer *self)
 void replacer__run(struct replacer *self)
 {
     const struct map_background *backfill = &self->lambda->background;
-    bool goes_on = false;
     self->ranges = replace_ranges_of(self->map, self->lambda, replace_range(backfill));
-    const enum sluice_status status = backfill->replace.phase == REPLACE_WAITING   ? clear(self, &goes_on)
+    const enum sluice_status status = backfill->replace.phase == REPLACE_WAITING   ? check(self)
                                       : backfill->replace.phase == REPLACE_CLEARED ? settle(self)
                                                                                    : finish(self);
     if (status == SLUICE_CLOSED || status == SLUICE_MEMORY)
         return;
     if (status != SLUICE_OK && self->refusal[0] == '\0')
         (void)replacer__refuse(self, "its inputs or results cannot be read: %s", self->detail);
-    json_auto_t *step =
-        json_pack("{s:s*, s:b}", "refusal", self->refusal[0] != '\0' ? self->refusal : NULL, "goes_on", goes_on);
+    json_auto_t *step = json_pack("{s:s*}", "refusal", self->refusal[0] != '\0' ? self->refusal : NULL);
     /* Until this node has the next map, it would begin the phase again. */
     const bool is_sent = replacer__step(self, step) != SLUICE_MEMORY;
     while (is_sent && replacer__pause(self) == SLUICE_OK)

@@ -18,12 +18,13 @@
 struct replacer {
     struct inner *inner;
     atomic_bool stop;        /* the phase has ended, the map's lambdas have changed, or another node leads */
-    atomic_bool lacks_space; /* for the withdrawal that it is repeating */
+    atomic_bool lacks_space; /* for the write that it is repeating */
     struct map *map;         /* its own copy */
     const struct map_lambda *lambda;
     struct replace_ranges ranges;
-    uint64_t permit_end_ns; /* monotonic */
-    bool outwaits;          /* an earlier leader may still have a permit */
+    uint64_t client, sequence; /* the identity of its last retraction */
+    uint64_t permit_end_ns;    /* monotonic */
+    bool outwaits;             /* an earlier leader may still have a permit */
     char refusal[sizeof(((struct map_replace *)0)->refusal)];
     char detail[256]; /* of the last response */
 };
@@ -43,6 +44,12 @@ enum sluice_status replacer__event_time(struct replacer *self, const char *key, 
 enum sluice_status replacer__writer(struct replacer *self, const char *key, uint64_t version,
                                     struct version_writer *out);
 enum sluice_status replacer__withdraw(struct replacer *self, const char *key, struct withdrawn_range range);
+/* A result, by its two times. */
+struct stale {
+    uint64_t event_time, time;
+};
+/* CLOSED also if the key has been deleted meanwhile: the phase begins again. */
+enum sluice_status replacer__retract(struct replacer *self, const char *key, const struct stale *results, size_t count);
 enum sluice_status replacer__progress(struct replacer *self, const char *name, struct pipeline_progress *out);
 /* The event time up to which the key's pool is final, or at least whether that has reached `wanted`. */
 enum sluice_status replacer__watermark(struct replacer *self, const char *key, uint64_t wanted, uint64_t *out);
@@ -60,11 +67,10 @@ enum sluice_status replacer__keys(struct replacer *self, struct slice prefix, st
 
 /* --- replacer_results.c --- */
 
-/* Appends the withdrawals that supersede the lambda's results in the range. Before the run, those leave current values
- * in place. After it, they take the results up to the backfill's commit timestamp. UNPROCESSABLE: see `refusal`. */
-enum sluice_status replacer__plan(struct replacer *self, bool after_run, struct bytes *out);
-/* UNPROCESSABLE: one of them was refused, but the others are done. */
-enum sluice_status replacer__carry_out(struct replacer *self, const struct bytes *plan);
+/* Before the run. UNPROCESSABLE: the lambda's results in the range could not all be replaced; see `refusal`. */
+enum sluice_status replacer__check_results(struct replacer *self);
+/* After the run: takes back the earlier results that no new one has revised. UNPROCESSABLE: some stay. */
+enum sluice_status replacer__sweep(struct replacer *self);
 
 /* --- replacer.c --- */
 

@@ -3,20 +3,24 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "api/sluice_bulk.h"
+#include "client/lambda/runs/runs.h"
 #include "client/objects/progress.h"
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/base/text.h"
 #include "node/lambda/backfill/replacer__.h"
 #include "protocol/map/timing.h"
+#include "protocol/text/fnv.h"
 
-#define TIMEOUT_MS  5000U
-#define PAUSE_US    20000U
-#define PAGE        1000U
-#define FULL_PAUSES 25U /* each attempt counts the readings again */
+#define TIMEOUT_MS      5000U
+#define PAUSE_US        20000U
+#define PAGE            1000U
+#define RETRACTIONS_MAX 128U
+#define FULL_PAUSES     25U /* each attempt counts the readings again */
 
 static const struct sluice_call options = {.timeout_ms = TIMEOUT_MS, .admin = true};
 
@@ -209,6 +213,16 @@ static enum sluice_status renew_permit(struct replacer *self)
     return SLUICE_OK;
 }
 
+static enum sluice_status await_space(struct replacer *self, const char *key, enum sluice_status status)
+{
+    if (status == SLUICE_STORAGE_FULL && !atomic_exchange(&self->lacks_space, true))
+        LOG_WARN("lambda", "%s waits for space to withdraw its earlier results in %s: %s", self->lambda->name, key,
+                 self->detail);
+    for (unsigned i = 0; i < FULL_PAUSES && status == SLUICE_STORAGE_FULL; i++)
+        status = replacer__pause(self) == SLUICE_OK ? status : SLUICE_CLOSED;
+    return status;
+}
+
 enum sluice_status replacer__withdraw(struct replacer *self, const char *key, struct withdrawn_range range)
 {
     struct sluice_withdraw request = {.size = sizeof(request),
@@ -223,14 +237,96 @@ enum sluice_status replacer__withdraw(struct replacer *self, const char *key, st
         status = renew_permit(self);
         if (status == SLUICE_OK)
             status = run(self, (struct call){.start = start_withdraw, .request = &request, .once = true});
-        if (status == SLUICE_STORAGE_FULL && !atomic_exchange(&self->lacks_space, true))
-            LOG_WARN("lambda", "%s waits for space to withdraw its earlier results in %s: %s", self->lambda->name, key,
-                     self->detail);
-        for (unsigned i = 0; i < FULL_PAUSES && status == SLUICE_STORAGE_FULL; i++)
-            status = replacer__pause(self) == SLUICE_OK ? status : SLUICE_CLOSED;
+        status = await_space(self, key, status);
     } while (status != SLUICE_CLOSED && is_temporary(status));
     atomic_store(&self->lacks_space, false);
     return status;
+}
+
+/* Those of one round share a sync. */
+struct retractions {
+    struct call *call;
+    size_t count, open;
+    struct retraction {
+        struct retractions *all;
+        struct run_request request;
+        bool is_stored;
+    } items[RETRACTIONS_MAX];
+    struct sluice_answer failure;
+    char detail[sizeof(((struct replacer *)0)->detail)];
+};
+
+static void one_ended(struct retractions *self)
+{
+    if (--self->open == 0)
+        answered(self->call, &self->failure);
+}
+
+static void retracted(void *arg, const struct sluice_answer *answer)
+{
+    struct retraction *self = arg;
+    self->is_stored = answer->status == SLUICE_OK;
+    if (!self->is_stored) {
+        self->all->failure.status = answer->status;
+        (void)snprintf(self->all->detail, sizeof(self->all->detail), "%s", answer->detail);
+    }
+    one_ended(self->all);
+}
+
+/* A second retraction of a result changes nothing, so each attempt is a write of its own. */
+static void start_retractions(struct sluice_client *client, struct call *call)
+{
+    struct retractions *self = call->request;
+    struct replacer *replacer = call->replacer;
+    const uint64_t first = replacer->sequence + 1;
+    self->call = call;
+    self->open = 1;
+    self->failure = (struct sluice_answer){.detail = self->detail};
+    for (struct retraction *each = self->items; each < self->items + self->count; each++) {
+        if (each->is_stored)
+            continue;
+        each->request.write.client = replacer->client;
+        each->request.write.sequence = ++replacer->sequence;
+        each->request.write.watermark = first;
+        self->open++;
+        sluice__run_request(client, &each->request, TIMEOUT_MS, retracted, each);
+    }
+    one_ended(self);
+}
+
+static struct lambda_write retraction_of(const char *key, struct stale result)
+{
+    return (struct lambda_write){.origin = {.time = result.time,
+                                            .object_time = result.event_time,
+                                            .id = fnv1a(result.time, key, strlen(key)) >> 1 | 1,
+                                            .cycle_hops = REPLACE_MARKS & ~RUN_ORIGIN_RECOMPUTES},
+                                 .flags = WIRE_OBJECT_TIME,
+                                 .if_version = RUN_RETRACTS | result.time,
+                                 .object_time = result.event_time,
+                                 .key = key,
+                                 .key_size = strlen(key),
+                                 .content_type = "",
+                                 .value = ""};
+}
+
+enum sluice_status replacer__retract(struct replacer *self, const char *key, const struct stale *results, size_t count)
+{
+    struct retractions *round = malloc(sizeof(*round));
+    enum sluice_status status = round != NULL ? SLUICE_OK : SLUICE_MEMORY;
+    for (size_t done = 0; status == SLUICE_OK && done < count; done += round->count) {
+        round->count = MIN(count - done, RETRACTIONS_MAX);
+        round->detail[0] = '\0';
+        for (size_t i = 0; i < round->count; i++)
+            round->items[i] = (struct retraction){
+                .all = round, .request = {.kind = RUN_REQUEST_WRITE, .write = retraction_of(key, results[done + i])}};
+        do
+            status = await_space(self, key,
+                                 run(self, (struct call){.start = start_retractions, .request = round, .once = true}));
+        while (status != SLUICE_CLOSED && is_temporary(status));
+    }
+    atomic_store(&self->lacks_space, false);
+    free(round);
+    return status == SLUICE_CONDITION_FAILED ? SLUICE_CLOSED : status;
 }
 
 static void start_progress(struct sluice_client *client, struct call *self)

@@ -1,29 +1,28 @@
-/* Finds a lambda's earlier results for a range, and withdraws them. For each key among its outputs:
+/* Finds the results that a replacing backfill has not revised, and takes them back. For each key among the outputs:
  *
  * 1. List the readings that may be such results, and those near them.
  * 2. Ask who has written each, and for which origin.
- * 3. Join the results that no other reading separates into one withdrawal.
+ * 3. Retract them. A deleted key takes no retraction, and under a count limit they would push out other versions. There
+ *    it joins the results that no other reading separates into one withdrawal.
  *
  * Invariant: no withdrawal covers the event time of a listed reading that is kept. A run that has failed has computed
- * nothing in its earlier result's place, so the withdrawals after the run keep that result. */
+ * nothing in its earlier result's place, so that result is kept. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "core/base/panic.h"
 #include "node/lambda/backfill/replacer__.h"
 #include "protocol/event_time/backdated.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/parked_retry.h"
 #include "protocol/map/shared_pools.h"
 
-#define WITHDRAWALS_MAX 64U /* of one key */
-#define SPARE_VERSIONS  8U  /* that withdrawals and restatements may add to a key */
+#define SPARE_VERSIONS 8U /* that withdrawals and restatements may add to a key */
 
 struct reading {
     uint64_t event_time, time, version;
-    bool is_copy, is_restored;
+    bool is_copy, is_restored, is_delete;
     enum { KEPT, STALE, UNKNOWN } kind; /* UNKNOWN: it is stale if the key is the lambda's */
 };
 
@@ -43,12 +42,6 @@ struct survey {
     uint64_t uncounted; /* versions that take the extra room of a count limit */
     bool is_own;        /* the lambda has provably written the key */
     enum sluice_status status;
-};
-
-/* Followed by the key and its NUL. */
-struct planned {
-    struct withdrawn_range range;
-    size_t key_size;
 };
 
 /* --- Failed runs --- */
@@ -105,7 +98,8 @@ static bool add_reading(void *arg, const struct sluice_object *object)
                                     .time = object->time_ns,
                                     .version = object->version,
                                     .is_copy = has_label(object, RESTATED_LABEL) || has_label(object, REINSTATED_LABEL),
-                                    .is_restored = object->restored};
+                                    .is_restored = object->restored,
+                                    .is_delete = object->deleted};
     self->uncounted += has_label(object, BACKDATED_LABEL) || has_label(object, REPLACES_LABEL);
     if (object->time_ns + BACKDATED_LIVE_NS < self->replacer->ranges.results.from)
         return false;
@@ -188,16 +182,21 @@ static enum sluice_status check_owner(const struct survey *self)
                             self->key);
 }
 
-/* --- The withdrawals --- */
+/* --- Taking them back --- */
+
+static uint64_t count_limit(const struct survey *self)
+{
+    const struct map_pool *pool = map_pool_of(self->replacer->map, self->key, strlen(self->key));
+    return pool != NULL ? map_key_limits(pool, self->key, strlen(self->key)).count : 0;
+}
 
 /* An old event's result finds no place below a deletion, or in a history that is full. */
 static enum sluice_status check_room(const struct survey *self, uint64_t stale, bool is_deleted)
 {
     struct replacer *replacer = self->replacer;
-    const struct map_pool *pool = map_pool_of(replacer->map, self->key, strlen(self->key));
-    const uint64_t limit = pool != NULL ? map_key_limits(pool, self->key, strlen(self->key)).count : 0;
+    const uint64_t limit = count_limit(self);
     const bool is_full = limit > 1 && stale + 2 * self->uncounted + SPARE_VERSIONS > limit;
-    if (self->after_run || replacer->ranges.origins.to == REPLACE_NO_END || (!is_deleted && !is_full))
+    if (replacer->ranges.origins.to == REPLACE_NO_END || (!is_deleted && !is_full))
         return SLUICE_OK;
     return replacer__refuse(replacer, "%.200s %s, so its later results must be replaced too; leave out --to", self->key,
                             is_deleted ? "is deleted" : "has too little room under its count limit");
@@ -209,44 +208,46 @@ static int by_event_time(const void *left, const void *right)
     return (a->event_time > b->event_time) - (a->event_time < b->event_time);
 }
 
-static enum sluice_status add_planned(const struct survey *self, struct withdrawn_range range, struct bytes *out)
+/* The readings are sorted. A withdrawal takes all of an event time, so one that is kept protects the others. */
+static enum sluice_status withdraw_stale(const struct survey *self, const struct reading *all, size_t count)
 {
-    ASSERT(range.from != 0 && range.from <= range.to);
-    const struct planned planned = {.range = range, .key_size = strlen(self->key)};
-    const enum sluice_status status = bytes_append(out, &planned, sizeof(planned));
-    return status != SLUICE_OK ? status : bytes_append(out, self->key, planned.key_size + 1);
-}
-
-/* A withdrawal takes all readings of an event time, so one that is kept protects the others. */
-static enum sluice_status plan_key(struct survey *self, uint64_t kept_time, struct bytes *out)
-{
-    struct reading *all = (struct reading *)(void *)self->readings.data;
-    const size_t count = self->readings.size / sizeof(*all);
     struct withdrawn_range run = {0};
-    uint32_t planned = 0;
     enum sluice_status status = SLUICE_OK;
-    qsort(all, count, sizeof(*all), by_event_time);
     for (size_t i = 0; i < count && status == SLUICE_OK;) {
         const uint64_t time = all[i].event_time;
-        bool is_stale = time != kept_time;
+        bool is_stale = true;
         for (; i < count && all[i].event_time == time; i++)
             is_stale &= all[i].kind != KEPT;
         if (is_stale)
             run = (struct withdrawn_range){run.from != 0 ? run.from : time, time};
         if (run.from == 0 || (is_stale && i < count))
             continue;
-        status = planned++ < WITHDRAWALS_MAX
-                     ? add_planned(self, run, out)
-                     : replacer__refuse(self->replacer,
-                                        "other readings divide the results in %.200s into more than %u parts; give "
-                                        "the results a key of their own, or choose a shorter range",
-                                        self->key, WITHDRAWALS_MAX);
+        status = replacer__withdraw(self->replacer, self->key, run);
         run.from = 0;
     }
+    return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+}
+
+/* The readings are sorted. A copy goes with its original, and stands for that only if it is alone. A delete stays,
+ * because the new run could not store its own below the key's value. */
+static enum sluice_status retract_stale(const struct survey *self, const struct reading *all, size_t count)
+{
+    struct bytes stale = {0};
+    enum sluice_status status = SLUICE_OK;
+    for (size_t i = 0; i < count && status == SLUICE_OK; i++) {
+        const bool is_alone = (i == 0 || all[i - 1].event_time != all[i].event_time) &&
+                              (i + 1 == count || all[i + 1].event_time != all[i].event_time);
+        if (all[i].kind != KEPT && !all[i].is_delete && (!all[i].is_copy || is_alone))
+            status = bytes_append(&stale, &(struct stale){all[i].event_time, all[i].time}, sizeof(struct stale));
+    }
+    if (status == SLUICE_OK)
+        status =
+            replacer__retract(self->replacer, self->key, (const void *)stale.data, stale.size / sizeof(struct stale));
+    bytes_free(&stale);
     return status;
 }
 
-static enum sluice_status survey_key(struct survey *self, struct bytes *out)
+static enum sluice_status survey_key(struct survey *self)
 {
     const struct sluice_history request = {.key = self->key, .key_size = strlen(self->key), .descending = true};
     enum sluice_status status = replacer__history(self->replacer, request, add_reading, self);
@@ -264,16 +265,26 @@ static enum sluice_status survey_key(struct survey *self, struct bytes *out)
     if (status != SLUICE_OK || stale == 0)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     status = replacer__event_time(self->replacer, self->key, &current);
-    if (status == SLUICE_OK || status == SLUICE_DELETED)
-        status = check_room(self, stale, status == SLUICE_DELETED && current != WITHDRAWAL_TIME);
-    return status != SLUICE_OK ? status : plan_key(self, self->after_run ? 0 : current, out);
+    const bool is_deleted = status == SLUICE_DELETED;
+    if (status != SLUICE_OK && !is_deleted)
+        return status;
+    if (!self->after_run)
+        return check_room(self, stale, is_deleted && current != WITHDRAWAL_TIME);
+    qsort(all, count, sizeof(*all), by_event_time);
+    status = (is_deleted || count_limit(self) != 0 ? withdraw_stale : retract_stale)(self, all, count);
+    return status == SLUICE_OK || status == SLUICE_CLOSED || status == SLUICE_MEMORY
+               ? status
+               : replacer__refuse(self->replacer, "%.120s keeps earlier results: %.200s", self->key,
+                                  self->replacer->detail);
 }
 
-enum sluice_status replacer__plan(struct replacer *self, bool after_run, struct bytes *out)
+/* After the run, a refusal does not spare the other keys. */
+static enum sluice_status survey_outputs(struct replacer *self, bool after_run)
 {
     const json_t *outputs = self->lambda->outputs;
     struct bytes keys = {0};
     struct failures failures = {0};
+    bool is_refused = false;
     enum sluice_status status = after_run ? find_failures(self, &failures) : SLUICE_OK;
     for (size_t i = 0; i < json_array_size(outputs) && status == SLUICE_OK; i++) {
         const json_t *entry = json_array_get(outputs, i);
@@ -283,27 +294,22 @@ enum sluice_status replacer__plan(struct replacer *self, bool after_run, struct 
     for (size_t at = 0; at < keys.size && status == SLUICE_OK; at += strlen((const char *)keys.data + at) + 1) {
         struct survey survey = {
             .replacer = self, .key = (const char *)keys.data + at, .after_run = after_run, .failures = &failures};
-        status = survey_key(&survey, out);
+        status = survey_key(&survey);
+        is_refused |= status == SLUICE_UNPROCESSABLE;
+        status = after_run && status == SLUICE_UNPROCESSABLE ? SLUICE_OK : status;
         bytes_free(&survey.readings);
     }
     bytes_free(&keys);
     bytes_free(&failures.times);
-    return status;
+    return status == SLUICE_OK && is_refused ? SLUICE_UNPROCESSABLE : status;
 }
 
-enum sluice_status replacer__carry_out(struct replacer *self, const struct bytes *plan)
+enum sluice_status replacer__check_results(struct replacer *self)
 {
-    enum sluice_status result = SLUICE_OK;
-    struct planned each;
-    for (size_t at = 0; at < plan->size; at += sizeof(each) + each.key_size + 1) {
-        const char *key = (const char *)plan->data + at + sizeof(each);
-        memcpy(&each, plan->data + at, sizeof(each));
-        ASSERT(at + sizeof(each) + each.key_size < plan->size && key[each.key_size] == '\0');
-        const enum sluice_status status = replacer__withdraw(self, key, each.range);
-        if (status == SLUICE_CLOSED)
-            return status;
-        if (status != SLUICE_OK && status != SLUICE_NOT_FOUND)
-            result = replacer__refuse(self, "%.120s keeps earlier results: %.200s", key, self->detail);
-    }
-    return result;
+    return survey_outputs(self, false);
+}
+
+enum sluice_status replacer__sweep(struct replacer *self)
+{
+    return survey_outputs(self, true);
 }

@@ -6,6 +6,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/panic.h"
+#include "core/base/random.h"
 #include "node/lambda/backfill/replacer__.h"
 #include "protocol/text/fnv.h"
 
@@ -82,7 +83,8 @@ static bool has_pending(const struct map_lambda *lambda)
 /* Changes with what a phase has taken from the map. 0: the lambda has no phase that could go on now. */
 static uint64_t stamp_of(const struct map *map, const struct map_lambda *lambda)
 {
-    if (lambda == NULL || !lambda->enabled || !replace_is_pending(&lambda->background))
+    if (map->level < RUN_REVISIONS_LEVEL || lambda == NULL || !lambda->enabled ||
+        !replace_is_pending(&lambda->background))
         return 0;
     for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
         if (lambda->background.replace.phase == REPLACE_WAITING && each != lambda && has_pending(each) &&
@@ -104,6 +106,7 @@ static bool start(struct replacers *self, const struct map *map, const struct ma
         return false;
     thread->replacer.inner = self->inner;
     thread->replacer.outwaits = clock_monotonic_ns() < self->doubt_end_ns;
+    thread->replacer.client = random_os() | 1;
     thread->stamp = stamp;
     thread->map_text = map_format(map);
     memcpy(thread->name, lambda->name, strlen(lambda->name) + 1);

@@ -74,7 +74,7 @@ void followers_destroy(struct followers *self)
     free(self);
 }
 
-/* A replacing backfill withdraws results before it writes the new ones, and a join must not follow that hole. */
+/* Until a replacing backfill has ended, its keys also have results that it will take back. */
 static bool awaits_backfill(const struct map *map, const struct map_lambda *lambda)
 {
     for (size_t i = 0; i < map->lambda_count; i++) {

@@ -20,8 +20,7 @@
 #include "protocol/event_time/corrections.h"
 #include "protocol/lambda/waiting.h"
 
-constexpr uint64_t LEAD_NS = 5 * NS_PER_S; /* by which an event's time may be ahead of its commit */
-constexpr uint64_t CLOSE_NS = NS_PER_S;    /* so short a span is not worth a request for its exact end */
+constexpr uint64_t CLOSE_NS = NS_PER_S; /* so short a span is not worth a request for its exact end */
 /* The span of a key's newest reading is *open*: it reaches to the present. If old readings keep coming, as from a
  * buffer or a clock that is behind, each would repeat all later events. Open spans therefore wait for so many times as
  * long as their last round took. Meanwhile the next readings close most of them. */
@@ -36,6 +35,12 @@ struct span {
 static uint64_t sum(uint64_t time, uint64_t duration)
 {
     return time + MIN(duration, UINT64_MAX - time);
+}
+
+/* By which an event's time may be ahead of its commit. */
+static uint64_t lead_of(const struct follower *self)
+{
+    return MAX(self->joins.lead_ns, JOINS_LEAD_NS);
 }
 
 /* --- Spans --- */
@@ -98,10 +103,10 @@ static bool find_span(struct follower *self, const struct change *before, const 
         (previous == 0 && joins->near_ns != 0 && !find_neighbor(self, change->key, change->from, true, &previous)))
         return false;
     const uint64_t from = MAX(change->from - MIN(change->from, joins->near_ns), previous);
-    const uint64_t present = is_relative ? BACKDATED_ABSOLUTE_NS - 1 : change->time + LEAD_NS;
+    const uint64_t present = is_relative ? BACKDATED_ABSOLUTE_NS - 1 : sum(change->time, lead_of(self));
     *out = (struct span){MAX(from - MIN(from, joins->ahead_ns), 1),
                          next != 0 ? MIN(sum(next, joins->behind_ns), present) : present, change->time};
-    *is_open = next == 0 && !is_relative && change->to < change->time - LEAD_NS;
+    *is_open = next == 0 && !is_relative && change->to < change->time - JOINS_LEAD_NS;
     return true;
 }
 
@@ -319,7 +324,8 @@ static void start_range(struct sluice_client *client, const void *request, void 
 static bool repeat_watched(struct requests *requests, const struct group *group, const struct map_watch *watch)
 {
     struct follower *self = requests->follower;
-    const uint64_t earliest = group->whole.from >= BACKDATED_ABSOLUTE_NS ? group->whole.from - LEAD_NS : 0;
+    const uint64_t earliest =
+        group->whole.from >= BACKDATED_ABSOLUTE_NS ? group->whole.from - MIN(group->whole.from, lead_of(self)) : 0;
     struct range_request request = {.range = {.call = FOLLOWER_CALL,
                                               .prefix = watch->pattern,
                                               .prefix_size = stages_watch_start(watch),

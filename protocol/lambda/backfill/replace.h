@@ -1,9 +1,9 @@
 /* A background backfill that replaces a lambda's results for a range of event times; see docs/design/results.md. Its
- * feeds read the whole log, up to the moment at which the earlier results were withdrawn.
+ * feeds read the whole log, up to the end of the first phase.
  *
- * WAITING  Earlier stages catch up. Then the earlier results are withdrawn, apart from current values.
+ * WAITING  Earlier stages catch up, and the leader checks that the results can be replaced.
  * CLEARED  The live feeds pass that moment.
- * RUNNING  The events run. Then the earlier results that remain are withdrawn, unless their runs have failed.
+ * RUNNING  Each event revises its results. Then the others are taken back, unless their runs have failed.
  * DONE */
 #ifndef PROTOCOL_REPLACE_H
 #define PROTOCOL_REPLACE_H

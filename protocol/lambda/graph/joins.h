@@ -17,11 +17,15 @@
 /* With that: it gets no writes of lambdas. */
 #define WIRE_FLAG_NO_RESULTS (1U << 23)
 
+/* Followers allow for clocks that are so far ahead. */
+constexpr uint64_t JOINS_LEAD_NS = UINT64_C(5000000000);
+
 /* The durations are the longest of any read, and count from the event time of the run's event. */
 struct joins {
     struct json_t *keys; /* as a lambda's outputs; see stages.h */
     uint64_t ahead_ns, behind_ns;
     uint64_t near_ns;  /* the tolerance of a read of the nearest version */
+    uint64_t lead_ns;  /* by which the time of an event was ahead of its commit, if that is over JOINS_LEAD_NS */
     uint64_t first_ns; /* the commit timestamp of the oldest event whose run has read so */
     uint64_t since_ns; /* the readings after this commit timestamp may matter to the reads that were added last ... */
     uint64_t noted_ns; /* ... at this time */

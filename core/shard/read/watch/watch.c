@@ -91,7 +91,8 @@ bool watch__accepts(const struct host__reader *feed, const struct version *versi
 static bool offer(struct host__reader *feed, const struct version *version, const struct run_origin *origin)
 {
     const bool event = !wire_key_internal(version->key, version->key_size) && watch__accepts(feed, version);
-    if ((event || resume_is_key(version->key, version->key_size)) && !feed->replica->triggers)
+    if ((event || resume_is_key(version->key, version->key_size) || version_is_withdrawal(version)) &&
+        !feed->replica->triggers)
         unfinished__note(feed, version, origin->time);
     if (!feed->feed.offer(feed->feed.arg, version, origin))
         return false;
@@ -146,7 +147,7 @@ static bool is_silent(const struct host__reader *reader, const struct version *v
 {
     const bool follows = (reader->flags & WIRE_FLAG_FOLLOWS) != 0;
     return (version_may_be_marked(version) && (version_is_restated(version) || version_is_spare(version))) ||
-           (!follows && (version_is_withdrawal(version) || (!reader->is_feed && version_is_retraction(version))));
+           (!follows && !reader->is_feed && (version_is_withdrawal(version) || version_is_retraction(version)));
 }
 
 /* See WIRE_FLAG_FOLLOWS. */

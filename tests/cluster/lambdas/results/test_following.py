@@ -7,6 +7,8 @@ from delivery_kit import pool, wait_status
 from harness import Cluster
 from results_kit import PAST, SECOND, Site
 
+import sluice
+
 WEIGH = """
 @on_prefix("SITE/tags/")
 def weigh(tag, context):
@@ -224,3 +226,39 @@ def test_a_repeat_does_not_undo_a_pinned_model(site):
     site.load("scale", {3: 15})
     wait_status(site.cluster, f"{site.name}-weigh", lambda now: now["counters"].get("outdated_runs") or site.value("weights") != 20)
     assert site.value("weights") in (20, 30)
+
+
+SWITCH = """
+@on_prefix("SITE/raw")
+def switch(reading, context):
+    if reading.decode() > 100:
+        context.put("SITE/alarm", reading.decode())
+    elif reading.decode() < 50:
+        context.remove("SITE/alarm")
+"""
+
+
+def test_a_delete_has_its_events_time_and_is_taken_back_with_it(site):
+    site.install("switch", SWITCH)
+    site.load("raw", {1: 101, 2: 0, 3: 103})
+    site.await_events("switch", 3)
+    assert [site.value("alarm", second) for second in (1, 2, 3)] == [101, None, 103]
+    assert site.client.get(f"{site.name}/alarm", event_time=time.time_ns()).decode() == 103
+    site.load("raw", {2: 70}, replace=True)
+    site.cluster.wait_for(lambda: site.value("alarm", 2) == 101, 30, "the delete stays")
+
+
+def test_a_delete_hides_a_value_with_a_later_time(site):
+    site.install("switch", SWITCH)
+    site.client.put(f"{site.name}/alarm", 1)
+    site.load("raw", {2: 0})
+    site.await_events("switch", 1)
+    with pytest.raises(sluice.NotFound):
+        site.client.get(f"{site.name}/alarm", event_time=time.time_ns())
+
+
+def test_a_join_follows_for_events_whose_clock_is_ahead(site):
+    ahead = (time.time_ns() - PAST) // SECOND + 600
+    weighed(site, {0: 10}, (ahead,))
+    site.load("scale", {ahead - 1: 20})
+    site.expect("weights", {ahead: 20})
