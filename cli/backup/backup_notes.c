@@ -39,8 +39,9 @@ void backup_notes_take(struct backup_notes *self, const struct cli_common *commo
         say_once(self, common, note, "lost its memory during the backup, which lacks some or all of its objects");
     } else if (json_object_get(note, "readings_of") != NULL) {
         struct bytes text = {0};
-        cli_must_status(bytes_printf(&text, "comes with older versions, which reads of \"%s\" by event time need",
-                                     backup_text(note, "readings_of")));
+        cli_must_status(bytes_printf(
+            &text, "comes with older versions, which reads of \"%s\" by event time need, or those by number",
+            backup_text(note, "readings_of")));
         say_once(self, common, note, cli_text(&text));
         bytes_free(&text);
     } else if (backup_note_is(note, "overtaken")) {

@@ -13,7 +13,6 @@
 struct sluice__pin {
     struct job *life; /* ends when the client is closed; then NULL */
     uint64_t time_ns;
-    uint16_t flags;
     uint64_t first; /* the rank of the first pool that is still needed */
     struct timer renewal;
 };
@@ -132,7 +131,7 @@ static void renew(struct timer *timer)
 {
     struct sluice__pin *self = LIST__OF(timer, struct sluice__pin, renewal);
     timer__set(&self->life->client->timers, timer, clock_monotonic_ns() + PIN_RENEW_MS * NS_PER_MS);
-    send_command(self, &(struct sluice_call){0}, WIRE_RETAIN_PIN, self->flags | WIRE_PIN_RENEW, UINT64_MAX,
+    send_command(self, &(struct sluice_call){0}, WIRE_RETAIN_PIN, WIRE_PIN_HISTORY | WIRE_PIN_RENEW, UINT64_MAX,
                  job__nothing, NULL);
 }
 
@@ -144,7 +143,7 @@ static void on_end(void *arg, const struct sluice_answer *answer)
     self->life = NULL;
 }
 
-struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns, bool history)
+struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns)
 {
     struct sluice__pin *self = malloc(sizeof(*self));
     struct job *life =
@@ -154,11 +153,7 @@ struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t ti
         return NULL;
     }
     life->done = on_end;
-    *self = (struct sluice__pin){.life = life,
-                                 .time_ns = time_ns,
-                                 .flags = history ? WIRE_PIN_HISTORY : 0,
-                                 .first = RANK_STATE,
-                                 .renewal.fire = renew};
+    *self = (struct sluice__pin){.life = life, .time_ns = time_ns, .first = RANK_STATE, .renewal.fire = renew};
     timer__set(&client->timers, &self->renewal, clock_monotonic_ns());
     return self;
 }
@@ -173,7 +168,7 @@ void sluice__pin_destroy(struct sluice__pin *self)
 void sluice__pin_place(struct sluice__pin *self, const struct sluice_call *call, sluice_done done, void *arg)
 {
     timer__set(&self->life->client->timers, &self->renewal, clock_monotonic_ns() + PIN_RENEW_MS * NS_PER_MS);
-    send_command(self, call, WIRE_RETAIN_PIN, self->flags, UINT64_MAX, done, arg);
+    send_command(self, call, WIRE_RETAIN_PIN, WIRE_PIN_HISTORY, UINT64_MAX, done, arg);
 }
 
 void sluice__pin_advance(struct sluice__pin *self, uint32_t pool)

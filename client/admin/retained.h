@@ -58,8 +58,8 @@ uint64_t sluice__pool_created_ns(const struct sluice_client *client, uint32_t po
 /* Keeps one time readable in the pools that remove history. The client renews it until it is destroyed, and the shards
  * let it expire afterwards. */
 struct sluice__pin;
-/* `history`: retention also waits with the earlier versions. NULL: the client is busy or has no memory. */
-struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns, bool history);
+/* Retention also waits with the earlier versions. NULL: the client is busy or has no memory. */
+struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns);
 void sluice__pin_destroy(struct sluice__pin *self);
 
 /* Places a new pin in all pools. GONE: retention has passed its time in at least one. A pin that is not placed only

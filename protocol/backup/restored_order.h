@@ -10,9 +10,9 @@
  * never the key's current value. If a hold keeps the preceding version, that one carries the reading instead.
  *
  * If the listed version is backdated, the backup carries its *tail* instead: the key's current value and all versions
- * since, under their own numbers.
+ * since, under their own numbers. If the tail does not fit, its pool gets an earlier cut.
  *
- * If that is not enough for the reads at and after the backup's time, a pool with a lateness gets an earlier cut. */
+ * If that is not enough for the reads at and after the backup's time, a pool with a lateness gets one too. */
 #ifndef PROTOCOL_RESTORED_ORDER_H
 #define PROTOCOL_RESTORED_ORDER_H
 

@@ -18,6 +18,7 @@
 #include "core/versions/readings/order.h"
 #include "protocol/event_time/progress.h"
 #include "protocol/lambda/result_origin.h"
+#include "protocol/map/timing.h"
 #include "protocol/stored_type.h"
 
 struct page {
@@ -29,6 +30,7 @@ struct page {
     bool with_values, internal, more;
     bool replaced_only;           /* see query_list */
     bool orders, carries;         /* see protocol/backup/restored_order.h */
+    bool has_lateness;            /* its pool; set only for LIST_LACKING_READINGS */
     bool origins;                 /* see protocol/lambda/result_origin.h */
     const struct version *latest; /* of the key that a listing is visiting */
     struct entry_reader *tags;    /* not NULL: a listing with origin tags */
@@ -246,7 +248,8 @@ static bool sparse_visit(void *arg, const struct version *version)
         return page_visit(page, version);
     const bool backs_up = page->query->skips_purged && page->query->labels.size == 0;
     page->status = backs_up && version_is_backdated(version)
-                       ? versions_current_as(replica->versions, version, true, &whole)
+                       ? (page->replaced_only ? versions_held_value : versions_current_as)(replica->versions, version,
+                                                                                           true, &whole)
                        : versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
                                              version->version, true, &whole);
     if (page->status != SLUICE_OK)
@@ -332,15 +335,26 @@ static bool current_visit(void *arg, const struct version *latest)
     return more;
 }
 
+static bool has_lateness(const struct replica *replica)
+{
+    const struct host_env *env = &replica->host->env;
+    const struct map *map = env->map != NULL ? env->map(env->arg) : NULL;
+    const struct map_shard *shard = map != NULL ? map_shard_find(map, replica->group) : NULL;
+    return shard == NULL || map_lateness_max(&map->pools[shard->pool]) != 0;
+}
+
 /* For LIST_LACKING_READINGS. */
 static bool lacking_visit(void *arg, const struct version *latest)
 {
     struct page *page = arg;
     const struct query *query = page->query;
+    struct versions *versions = page->replica->versions;
     uint64_t cut;
     if (page_omits(page, latest))
         return true;
-    page->status = versions_cut_for_readings(page->replica->versions, latest, query->at, query->list.backup_time, &cut);
+    page->status = versions_cut_for_numbers(versions, latest, query->at, &cut);
+    if (page->status == SLUICE_OK && cut == query->at && page->has_lateness)
+        page->status = versions_cut_for_readings(versions, latest, query->at, query->list.backup_time, &cut);
     if (page->status != SLUICE_OK || cut == query->at)
         return page->status == SLUICE_OK && page_hide(page, latest);
     page->status = append_tagged(page, latest, cut);
@@ -477,6 +491,7 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
                         .replaced_only = query->list.replaced_by != 0,
                         .orders = query->list.orders,
                         .carries = query->list.readings == LIST_CARRIES_READINGS,
+                        .has_lateness = query->list.readings == LIST_LACKING_READINGS && has_lateness(self),
                         .origins = query->list.origins,
                         .tags = query->list.tags ? &log : NULL,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};

@@ -137,13 +137,11 @@ static enum sluice_status mark_reinstated(struct version *version)
     return copy != NULL ? SLUICE_OK : SLUICE_MEMORY;
 }
 
-enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
-                                       struct version *out)
+/* Gives what `backdated` shows its place. On failure, `out` is released. */
+static enum sluice_status take_place(const struct version *backdated, struct version *out)
 {
-    const enum sluice_status status =
-        find_shown(self, (struct slice){backdated->key, backdated->key_size}, backdated, with_value, true, out);
-    if (status != SLUICE_OK || large_find(out->content_type, out->content_type_size) != NULL)
-        return status;
+    if (large_find(out->content_type, out->content_type_size) != NULL)
+        return SLUICE_OK;
     const bool remains = out->version != backdated->version && version_is_backdated(out);
     out->flags &= remains ? ~VERSION_BACKDATED : UINT32_MAX;
     out->version = backdated->version;
@@ -151,6 +149,27 @@ enum sluice_status versions_current_as(struct versions *self, const struct versi
     out->revision = backdated->revision;
     out->operation = backdated->operation;
     return remains ? mark_reinstated(out) : SLUICE_OK;
+}
+
+enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
+                                       struct version *out)
+{
+    const enum sluice_status status =
+        find_shown(self, (struct slice){backdated->key, backdated->key_size}, backdated, with_value, true, out);
+    return status == SLUICE_OK ? take_place(backdated, out) : status;
+}
+
+enum sluice_status versions_held_value(struct versions *self, const struct version *backdated, bool with_value,
+                                       struct version *out)
+{
+    const struct slice key = {backdated->key, backdated->key_size};
+    enum sluice_status status = versions_current(self, key, backdated->version, false, out);
+    if (status != SLUICE_OK)
+        return status;
+    const uint64_t current = out->version;
+    version_release(out);
+    status = find_shown(self, key, backdated, with_value, true, out);
+    return status == SLUICE_OK && out->version != current ? take_place(backdated, out) : status;
 }
 
 /* --- Repetitions --- */

@@ -62,6 +62,10 @@ enum sluice_status versions_to_current(struct versions *self, struct slice key, 
  * number, from which the next incremental backup continues. A large value keeps its own number. */
 enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
                                        struct version *out) SLUICE_MUST_CHECK;
+/* The same at a hold, if a later version follows in the backup. The value keeps its own number, unless it stands for a
+ * withdrawn one, which an earlier hold may keep. */
+enum sluice_status versions_held_value(struct versions *self, const struct version *backdated, bool with_value,
+                                       struct version *out) SLUICE_MUST_CHECK;
 /* Has the key's current value this event time? It costs less than versions_current during a long import. */
 enum sluice_status versions_current_is_at(struct versions *self, struct slice key, uint64_t time,
                                           bool *out) SLUICE_MUST_CHECK;

@@ -236,6 +236,25 @@ enum sluice_status versions_find_tail(struct versions *self, const struct versio
 
 /* --- Cuts --- */
 
+enum sluice_status versions_cut_for_numbers(struct versions *self, const struct version *latest, uint64_t cut,
+                                            uint64_t *out)
+{
+    struct version current;
+    uint64_t first = 0;
+    *out = cut;
+    enum sluice_status status = version_is_backdated(latest) ? versions_find_tail(self, latest, &first) : SLUICE_OK;
+    if (status != SLUICE_NOT_FOUND)
+        return status;
+    status = versions_shown(self, (struct slice){latest->key, latest->key_size}, latest, false, &current);
+    if (status == SLUICE_OK) {
+        *out = current.version != latest->version ? current.time : cut;
+        version_release(&current);
+    }
+    if (!is_unavailable(status))
+        return status;
+    return versions_deferred(self) ? SLUICE_AGAIN : SLUICE_OK;
+}
+
 /* A held version before the listed one has to carry the reading itself. If it has the same event time, a restore cannot
  * tell whether the listed one stands for a withdrawal. */
 static bool survives_hold(const struct version *carried, const struct version *before, const struct version *listed)

@@ -27,12 +27,16 @@ bool version_is_renumbered(const struct version *version);
 
 /* For a cut, and a backdated version that is its key's latest there. A key's numbers have no gaps, so the cut needs all
  * versions from the current value on, to give each its own number. `*out` is the first of them. NOT_FOUND: they are
- * too many or not all retained, a hold lies among them, or the value is withdrawn; see versions_current_as. */
+ * too many or not all retained, a hold lies among them, or the value is withdrawn; see versions_cut_for_numbers. */
 enum sluice_status versions_find_tail(struct versions *self, const struct version *backdated,
                                       uint64_t *out) SLUICE_MUST_CHECK;
 
 /* --- Cuts --- */
 
+/* A backup lists `latest` at `cut`. Can it give the key's current value its own number? `*out` is `cut` if so, and
+ * otherwise that value's commit timestamp, from which the backup then needs the history. */
+enum sluice_status versions_cut_for_numbers(struct versions *self, const struct version *latest, uint64_t cut,
+                                            uint64_t *out) SLUICE_MUST_CHECK;
 /* A backup lists `latest` at `cut`, and has all later versions up to `at`. Could a restored store then read the key by
  * event time from `at` on? `*out` is `cut` if so, or if nothing would help, and otherwise an earlier cut to try. */
 enum sluice_status versions_cut_for_readings(struct versions *self, const struct version *latest, uint64_t cut,

@@ -545,7 +545,7 @@ struct archive_writer *archive_writer_create(const struct service_call *caller, 
         return NULL;
     }
     if (wanted->cursor != NULL)
-        self->pin = sluice__pin_create(client, self->plan.at, archive__pins_history(&self->plan));
+        self->pin = sluice__pin_create(client, self->plan.at);
     return self;
 }
 

@@ -42,7 +42,6 @@ struct plan {
 
     bool tags;      /* the results of lambdas have origin tags */
     bool fans_in;   /* a lambda has a fan-in, so the writes of clients need tags too */
-    bool readings;  /* a cut in which some pool has a lateness; see archive_readings.c */
     bool past;      /* the request named the time */
     uint64_t since; /* the time of the backup before; 0: none */
     uint64_t gap;   /* the pool is known to lack versions up to this time */
@@ -158,7 +157,6 @@ size_t archive__arrange_carried(const struct archive_writer *self, const struct 
 bool archive__is_carried(const struct bytes *records, const struct backup_view *view, size_t next);
 
 /* archive_readings.c */
-bool archive__has_lateness(const struct archive_writer *self);
 /* Asks for the next page of the current pool's search, and continues with archive__ask_page. False: it has ended. */
 bool archive__search_readings(struct archive_writer *self);
 void archive__free_search(struct readings_search *self);
@@ -182,11 +180,6 @@ bool archive__describe_site(const struct archive_writer *self, json_t *content);
 static inline json_t *archive__time_json(uint64_t time)
 {
     return json_sprintf("%llu", (unsigned long long)time);
-}
-
-static inline bool archive__pins_history(const struct plan *plan)
-{
-    return plan->ranges || plan->readings;
 }
 
 static inline bool archive__is_listing(const struct plan *plan)

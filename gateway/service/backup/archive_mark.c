@@ -28,7 +28,7 @@ static bool read_since(const char *text, char since[BACKUP_ID_TEXT_BYTES], struc
     }
 #define MARK_FLAGS(plan)                                                                                               \
     {                                                                                                                  \
-        &(plan)->ranges, &(plan)->past, &(plan)->tags, &(plan)->fans_in, &(plan)->readings                             \
+        &(plan)->ranges, &(plan)->past, &(plan)->tags, &(plan)->fans_in                                                \
     }
 
 /* A mark: the ID, numbers in hex, and the cursor. Whoever sends another one gets another stream, which the ends' counts

@@ -149,7 +149,7 @@ static void on_time(void *arg, const struct sluice_answer *answer)
         return;
     self->plan.at = answer->at_ns + self->lead_ns;
     sluice__pin_destroy(self->pin);
-    self->pin = sluice__pin_create(self->client, self->plan.at, archive__pins_history(&self->plan));
+    self->pin = sluice__pin_create(self->client, self->plan.at);
     self->asking = true;
     if (self->pin == NULL)
         on_pinned(self, &(struct sluice_answer){.status = SLUICE_BUSY, .detail = sluice_status_text(SLUICE_BUSY)});
@@ -161,7 +161,6 @@ static void on_time(void *arg, const struct sluice_answer *answer)
 void archive__pin(struct archive_writer *self)
 {
     self->plan.past = self->plan.at != 0;
-    self->plan.readings = !self->plan.ranges && archive__has_lateness(self);
     ask_time(self, self->plan.at, on_time);
 }
 

@@ -1,5 +1,6 @@
-/* Finds a cut from which a pool with a lateness can be read by event time after a restore, from the backup's time on.
- * The backup's own time is too late for a key whose readings lie ahead, or whose last reading cannot be carried.
+/* Finds a cut at which each key's current value keeps its number, and from which a pool with a lateness can be read by
+ * event time after a restore, from the backup's time on. The backup's own time is too late for a key whose tail or last
+ * reading cannot be carried, or whose readings lie ahead.
  *
  * The shards list the keys that need an earlier cut. Other keys may be out of order at that cut, so the search repeats
  * there until it finds none. */
@@ -7,20 +8,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/admin/mirror.h"
 #include "gateway/service/backup/archive__.h"
-#include "protocol/map/timing.h"
 
 #define PAGE_KEYS 1000U
-
-bool archive__has_lateness(const struct archive_writer *self)
-{
-    const struct map *map = sluice__map(self->client);
-    for (size_t i = 0; i < map->pool_count; i++)
-        if (map_lateness_max(&map->pools[i]) != 0)
-            return true;
-    return false;
-}
 
 void archive__free_search(struct readings_search *self)
 {
@@ -78,8 +68,7 @@ bool archive__search_readings(struct archive_writer *self)
     const struct plan *plan = &self->plan;
     struct readings_search *search = &self->readings;
     if (search->pool != plan->pool) {
-        const struct map_pool *pool = archive__current_pool(self);
-        const bool wanted = plan->readings && pool != NULL && map_lateness_max(pool) != 0;
+        const bool wanted = !plan->ranges && archive__current_pool(self) != NULL;
         archive__free_search(search);
         *search = (struct readings_search){.pool = plan->pool, .ended = !wanted, .cut = plan->at, .next = plan->at};
     }

@@ -124,9 +124,9 @@ uint64_t sluice__pool_created_ns(const struct sluice_client *client, uint32_t po
     return 0;
 }
 
-struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns, bool history)
+struct sluice__pin *sluice__pin_create(struct sluice_client *client, uint64_t time_ns)
 {
-    (void)time_ns, (void)history;
+    (void)time_ns;
     struct sluice__pin *self = malloc(sizeof(*self));
     if (self != NULL)
         self->client = client;
