@@ -71,8 +71,7 @@ size_t backup_chain_replaces(const struct backup_chain *self, const char *prefix
     return (size_t)json_integer_value(json_object_get(self->replaced, prefix));
 }
 
-/* The member for the innermost pool that holds the key. */
-static const json_t *of_pool(const json_t *pools, const char *key, size_t size)
+const json_t *backup_of_pool(const json_t *pools, const char *key, size_t size)
 {
     for (size_t end = size; pools != NULL && end-- > 0;) {
         const json_t *found = end == 0 || key[end] == '/' ? json_object_getn(pools, key, end) : NULL;
@@ -84,7 +83,7 @@ static const json_t *of_pool(const json_t *pools, const char *key, size_t size)
 
 static bool in_removed_pool(const struct backup_chain *self, const struct backup_view *view)
 {
-    return json_is_true(of_pool(self->removed, view->key, view->record.key_size));
+    return json_is_true(backup_of_pool(self->removed, view->key, view->record.key_size));
 }
 
 /* --- Notes --- */
@@ -130,7 +129,7 @@ bool backup_chain_lists(const struct backup_chain *self, const char *key, size_t
             return false;
     /* Each pool with a gap has an integer of its own, so this tells the list's pool from those inside it. */
     return has_prefix(key, size, json_object_get(list, "prefix")) && !wire_key_internal(key, size) &&
-           of_pool(self->gaps, key, size) == json_object_get(self->gaps, backup_text(list, "pool"));
+           backup_of_pool(self->gaps, key, size) == json_object_get(self->gaps, backup_text(list, "pool"));
 }
 
 /* Any key of a complete list may have been deleted in the gap, and come again later with a higher number. */
@@ -159,7 +158,7 @@ static void take_note(struct backup_chain *self)
 bool backup_chain_heeds(const struct backup_chain *self, const json_t *note)
 {
     const char *key = backup_text(note, backup_note_is(note, VANISHED_NOTE) ? "folder" : "key");
-    const json_t *removed = key[0] != '\0' ? of_pool(self->removed, key, strlen(key))
+    const json_t *removed = key[0] != '\0' ? backup_of_pool(self->removed, key, strlen(key))
                                            : json_object_get(self->removed, backup_text(note, "pool"));
     return !json_is_true(removed);
 }
@@ -173,10 +172,10 @@ const json_t *backup_chain_note(const struct backup_chain *self)
 static uint64_t cut_of(const struct backup_chain *self, const struct backup_view *view)
 {
     const json_t *begin = self->file.begin;
-    const bool windowed = json_is_true(of_pool(self->windowed, view->key, view->record.key_size));
+    const bool windowed = json_is_true(backup_of_pool(self->windowed, view->key, view->record.key_size));
     if (!backup_has_notes(begin) || (strcmp(backup_text(begin, "kind"), "cut") == 0 && !windowed))
         return backup_time(begin, "cut_ns");
-    return (uint64_t)json_integer_value(of_pool(self->gaps, view->key, view->record.key_size));
+    return (uint64_t)json_integer_value(backup_of_pool(self->gaps, view->key, view->record.key_size));
 }
 
 /* --- Pools that are left out --- */
@@ -254,7 +253,7 @@ static bool continues_key(const struct backup_chain *self, const struct backup_v
         return true;
     bool follows = record->version == key->version + 1 ||
                    ((key->deleted || record->time <= self->cut) && record->version > key->version);
-    if (key->version != 0 && !json_is_true(of_pool(self->renewed, view->key, record->key_size)) &&
+    if (key->version != 0 && !json_is_true(backup_of_pool(self->renewed, view->key, record->key_size)) &&
         (!follows || record->time <= key->time)) {
         clock_format_rfc3339(record->time, time);
         cli_complain(self->common,
@@ -318,7 +317,7 @@ static bool take_records(struct backup_chain *self)
         if (count == 0) {
             self->cut = cut_of(self, &view);
             self->all_keys = self->cut != 0 && (self->at == 0 || self->at >= self->cut) &&
-                             json_is_true(of_pool(self->keyed, view.key, view.record.key_size));
+                             json_is_true(backup_of_pool(self->keyed, view.key, view.record.key_size));
         }
         if (!continues_key(self, &view))
             return false;
@@ -342,7 +341,7 @@ static bool take_records(struct backup_chain *self)
 static bool reaches_back(const struct backup_chain *self)
 {
     char time[CLOCK_TEXT_BYTES];
-    if (self->previous != NULL || self->at == 0 || self->at >= self->first_version)
+    if (self->previous != NULL || self->is_preceded || self->at == 0 || self->at >= self->first_version)
         return true;
     clock_format_rfc3339(self->first_version, time);
     cli_complain(self->common, "no backup here reaches that time; the first version is of %s", time);
@@ -443,6 +442,7 @@ uint64_t backup_chain_check(struct backup_chain *chain, bool lambdas, struct bac
                                 .links = chain->links,
                                 .length = chain->length,
                                 .at = chain->at,
+                                .is_preceded = chain->is_preceded,
                                 .replaced = json_incref(chain->replaced)};
     struct backup_lambdas found = {0};
     const struct backup_file *file = &self.file;

@@ -15,6 +15,7 @@ struct backup_chain {
     uint64_t at;     /* later versions are left out; 0: none are */
     bool drops_held; /* so are those that only holds need */
 
+    bool is_preceded; /* versions of an earlier image come first */
     bool has_waiting; /* the restore will queue events for lambdas */
 
     struct backup_file file; /* has the current block */
@@ -55,6 +56,8 @@ size_t backup_chain_replaces(const struct backup_chain *self, const char *prefix
 json_t *backup_pools(const json_t *begin);
 /* The live pool with this prefix in a BEGIN document, borrowed; NULL: none. */
 json_t *backup_pool(const json_t *begin, const char *prefix);
+/* Of an object whose names are the prefixes of pools: the member for the innermost one that holds the key. */
+const json_t *backup_of_pool(const json_t *pools, const char *key, size_t size);
 /* Do two pools have the same kind, number of shards and affinity, which cannot change? */
 bool backup_pools_alike(const json_t *pool, const json_t *other);
 /* Was this pool of link `index` removed before the time to which the chain is restored? */

@@ -24,6 +24,9 @@ void backup_file_close(struct backup_file *self);
 /* Appends the current block with its header. */
 void backup_file_append_block(const struct backup_file *self, struct bytes *out);
 
+/* Restores a block with this cut, and returns an exit code. */
+typedef int (*backup_send)(void *arg, const struct backup_block *block, const struct bytes *body, uint64_t cut);
+
 /* A backup that arrives in pieces of any size. Zero-initialise it. */
 struct backup_stream {
     struct backup_reader reader;

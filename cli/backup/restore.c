@@ -402,7 +402,7 @@ static int take_blocks(struct restore *self)
 /* A backup has the lambdas of the moment at which it was made. Code uploaded after --at may be the mistake. */
 static bool lambdas_too_new(const struct restore *self)
 {
-    return self->at != 0 && self->lambdas.newest_ns > self->at;
+    return self->at != 0 && (self->lambdas.newest_ns > self->at || self->images.versions.lacks_lambda);
 }
 
 static const struct backup_lambdas *chosen_lambdas(const struct restore *self)
@@ -423,8 +423,8 @@ static int install_lambdas(struct restore *self)
         return self->only_lambdas ? CLI_ERROR : CLI_OK;
     }
     if (lambdas_too_new(self))
-        cli_complain(&self->common, "a lambda was uploaded after that time; lambdas are taken from the backup of %s",
-                     backup_text(chosen->begin, "at"));
+        cli_complain(&self->common, "a lambda was %s after that time; lambdas are taken from the backup of %s",
+                     self->lambdas.newest_ns > self->at ? "uploaded" : "removed", backup_text(chosen->begin, "at"));
     if (lambdas + graphs + keys == 0)
         return CLI_OK;
     if (self->at != 0 && self->at != backup_time(chosen->begin, "at_ns") && json_object_size(chosen->state) > 0)
@@ -490,7 +490,8 @@ static void list_lambdas_omitted(struct restore *self)
 /* The earlier backups of a chain have versions that the original store removed afterwards. */
 static void await_retention(struct restore *self)
 {
-    if (backup_text(restore_last(self->begins), "since")[0] != '\0' && !self->site.awaits_sources)
+    if ((backup_text(restore_last(self->begins), "since")[0] != '\0' || self->images.versions.overlap.is_needed) &&
+        !self->site.awaits_sources)
         restore_retention_await(&self->site);
 }
 
@@ -589,16 +590,19 @@ static int take_earlier_definitions(struct restore *self, const char *path)
 
 static int restore(struct restore *self)
 {
+    const struct image_versions *unpacked = &self->images.versions;
     bool deferred = false;
     int code = self->chain.links != NULL && !self->only_lambdas ? begin_files(self) : CLI_OK;
-    if (code == CLI_OK && self->images.versions.earlier != NULL)
-        code = take_earlier_definitions(self, self->images.versions.earlier);
+    if (code == CLI_OK && unpacked->earlier != NULL)
+        code = take_earlier_definitions(self, unpacked->earlier);
+    if (code == CLI_OK && unpacked->overlap.is_needed && !self->only_lambdas)
+        code = image_overlap_restore(&unpacked->overlap, unpacked->earlier, send_block, self, &self->progress.versions);
     if (code == CLI_OK)
         code = take_blocks(self);
     backup_progress(&self->progress, true);
-    if (code == CLI_OK && self->images.versions.backlog != NULL)
+    if (code == CLI_OK && unpacked->backlog != NULL)
         backup_lambdas_take_backlog(chosen_lambdas(self) == &self->earlier ? &self->earlier : &self->lambdas,
-                                    self->images.versions.backlog, until(self, self->last_at));
+                                    unpacked->backlog, until(self, self->last_at));
     self->chain.has_waiting = json_object_size(chosen_lambdas(self)->waiting) > 0;
     if (code == CLI_OK && !self->only_lambdas)
         code = end_run(self, true);
@@ -688,6 +692,7 @@ int cli_restore(int argc, char **argv)
     int code = !piped                       ? restore_files(&self, self.paths, self.path_count)
                : restore_images_are_piped() ? restore_images_piped(&self.images)
                                             : restore(&self);
+    self.chain.is_preceded = self.images.versions.overlap.is_needed;
     if (code == CLI_OK && self.images.versions.copy != NULL)
         code = restore_files(&self, &self.images.versions.copy, 1);
     restore_images_free(&self.images);

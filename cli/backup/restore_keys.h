@@ -9,8 +9,7 @@
 /* Set the first three members and zero the rest. */
 struct restore_keys {
     const struct backup_chain *chain;
-    /* Restores a block of tombstones with this cut, and returns an exit code. */
-    int (*send)(void *arg, const struct backup_block *block, const struct bytes *body, uint64_t cut);
+    backup_send send; /* gets blocks of tombstones */
     void *arg;
 
     json_t *keys; /* from the blocks of the current prefix so far */

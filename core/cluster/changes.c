@@ -228,6 +228,7 @@ static enum sluice_status finish(struct edit *edit)
     const bool compares = edit->next->image.phase != MAP_IMAGE_LOADING;
     if (compares) {
         change__stamp_selections(edit);
+        change__stamp_subscriptions(edit);
         change__stamp_loosenings(edit);
     }
     change->text = !compares || change__follow_stages(edit) == SLUICE_OK ? map_format(edit->next) : NULL;

@@ -74,6 +74,8 @@ enum sluice_status change__canary(struct edit *edit, const char *what) SLUICE_MU
 void change__canary_drop(struct map_lambda *lambda);
 /* After any change: sets each lambda's selection_ns. */
 void change__stamp_selections(struct edit *edit);
+/* After that: sets the map's `unsubscribed`. */
+void change__stamp_subscriptions(struct edit *edit);
 
 /* lambdas.c: the changes "lambda_delete", "lambda_enable" and TAKEOVER_CHANGE. */
 enum sluice_status change__lambda_delete(struct edit *edit) SLUICE_MUST_CHECK;

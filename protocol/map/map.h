@@ -276,6 +276,12 @@ struct map_recovery {
     uint32_t shard;     /* shards with lower numbers are older than the recovery */
 };
 
+/* The last change that removed a lambda, ended one of its subscriptions, or gave it other events. */
+struct map_unsubscribed {
+    uint64_t time_ns; /* 0: none since MAP_IMAGE_LEVEL */
+    char lambda[MAP_LAMBDA_NAME_BYTES_MAX + 1];
+};
+
 struct map {
     uint64_t epoch; /* one more with each change */
     uint8_t cluster[16];
@@ -303,6 +309,7 @@ struct map {
     struct map_history history;
     struct map_recovery recovery;
     struct map_image image;
+    struct map_unsubscribed unsubscribed;
     /* When the cluster was upgraded to MAP_LEVEL_LOOSENED. Until then, any pool's limits may have been loosened. */
     uint64_t loosened_known_ns;
     bool heals_by_default; /* it was founded at MAP_LEVEL_HEALING or later */

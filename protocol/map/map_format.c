@@ -386,6 +386,9 @@ char *map_format(const struct map *self)
         good = set(document, "balancing", json_true());
     if (good && self->loosened_known_ns != 0)
         good = set(document, "loosened_known_ns", number_text(self->loosened_known_ns));
+    if (good && self->unsubscribed.time_ns != 0)
+        good = set(document, "unsubscribed_ns", number_text(self->unsubscribed.time_ns)) &&
+               set(document, "unsubscribed", json_string(self->unsubscribed.lambda));
     good = good && map__write_history(self, document) && map__write_image(self, document);
     good = good && map__write_quotas(self, document) && map__write_mirrors(self, document);
     char *text = good ? json_dumps(document, JSON_COMPACT) : NULL;

@@ -120,6 +120,18 @@ bool map__prefix_good(const char *prefix)
 
 /* ---- Sections ---- */
 
+static enum sluice_status read_unsubscribed(const struct map__reading *reading, const json_t *document)
+{
+    struct map_unsubscribed *out = &reading->map->unsubscribed;
+    const char *name = json_string_value(json_object_get(document, "unsubscribed"));
+    if (name == NULL)
+        return SLUICE_OK;
+    if (strlen(name) >= sizeof(out->lambda))
+        return map__refuse(reading, "cluster map: \"unsubscribed\" is not the name of a lambda");
+    memcpy(out->lambda, name, strlen(name) + 1);
+    return map__number_of(reading, document, "it", "unsubscribed_ns", 1, UINT64_MAX, &out->time_ns);
+}
+
 static enum sluice_status read_cluster(const struct map__reading *reading, const json_t *document)
 {
     const char *text = json_string_value(json_object_get(document, "cluster"));
@@ -566,6 +578,8 @@ static enum sluice_status read_document(const struct map__reading *reading, cons
     reading->map->balancing = json_is_true(json_object_get(document, "balancing"));
     if (status == SLUICE_OK)
         status = optional_number(reading, document, "it", "loosened_known_ns", &reading->map->loosened_known_ns);
+    if (status == SLUICE_OK)
+        status = read_unsubscribed(reading, document);
     if (status == SLUICE_OK)
         status = read_cluster(reading, document);
     if (status == SLUICE_OK)

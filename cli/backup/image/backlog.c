@@ -44,6 +44,24 @@ void image_backlog_take_state(json_t *backlog, const void *body, size_t size, ui
     }
 }
 
+bool image_backlog_has_changed(const json_t *backlog)
+{
+    json_t *lost = json_object_get(backlog, "lost");
+    for (void *at = json_object_iter(lost); at != NULL; at = json_object_iter_next(lost, at))
+        if (strcmp(json_string_value(json_object_iter_value(at)), "changed") == 0)
+            return true;
+    return false;
+}
+
+void image_backlog_drop(json_t *backlog, const char *lambda)
+{
+    json_t *lost = json_object_get(backlog, "lost");
+    json_t *waiting = json_object_get(backlog, "waiting");
+    if (json_array_size(json_object_get(waiting, lambda)) > 0 && json_object_get(lost, lambda) == NULL)
+        (void)json_object_set_new(lost, lambda, cli_must(json_string("absent")));
+    (void)json_object_del(waiting, lambda);
+}
+
 /* `at` is an iterator of the backlog's `lost`. */
 static json_t *describe(void *at)
 {
@@ -51,6 +69,12 @@ static json_t *describe(void *at)
     const char *reason = json_string_value(json_object_iter_value(at));
     if (strcmp(reason, "ran") == 0)
         return json_sprintf("the results of events that waited for the lambda %s at that time, and ran later", name);
+    if (strcmp(reason, "changed") == 0)
+        return json_sprintf("any events that waited at that time for lambdas that were later removed, or got other "
+                            "backfills or watches, most recently the lambda %s",
+                            name);
+    if (strcmp(reason, "absent") == 0)
+        return json_sprintf("the waiting events of the lambda %s, which the previous backup lacks", name);
     if (strcmp(reason, "fan-in") == 0)
         return json_sprintf("the inputs that fan-ins of the lambda %s had collected at that time", name);
     if (strcmp(reason, "excess") == 0)

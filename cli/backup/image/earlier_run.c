@@ -76,8 +76,9 @@ static json_int_t version_of(const json_t *object)
     return json_integer_value(json_object_get(object, "version"));
 }
 
-/* After a purge, a key's history begins with a tombstone. Retention can leave the same, and then counts as a purge. */
-static bool has_purged(struct listing *images, const json_t *own)
+/* After a purge, a key's history begins with a tombstone. Retention can leave the same, and then counts as a purge. It
+ * can also remove the versions that have replaced `own` up to the time `at`. */
+static bool is_outdated(struct listing *images, const json_t *own, uint64_t at)
 {
     json_auto_t *history = NULL;
     struct bytes path = {0};
@@ -86,11 +87,12 @@ static bool has_purged(struct listing *images, const json_t *own)
     images->code = http_get_json(images->store, cli_text(&path), NULL, &history);
     bytes_free(&path);
     const json_t *first = json_array_get(json_object_get(history, "versions"), 0);
-    return images->code != CLI_OK ||
+    const bool in_gap = at != 0 && backup_time(first, "time_ns") > at && version_of(first) > version_of(own) + 1;
+    return images->code != CLI_OK || in_gap ||
            (json_is_true(json_object_get(first, "deleted")) && version_of(first) > version_of(own));
 }
 
-int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked, uint64_t image_ns)
+int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked, uint64_t image_ns, uint64_t at)
 {
     struct listing target = {.store = store};
     struct listing images = {.store = unpacked};
@@ -105,7 +107,7 @@ int earlier_run_check(const struct cli_common *store, const struct cli_common *u
         if (strcmp(backup_text(kept, "key"), key) != 0)
             good = json_is_true(json_object_get(own, "deleted"));
         else
-            good = version_of(kept) == version_of(own) || !has_purged(&images, own);
+            good = version_of(kept) == version_of(own) || !is_outdated(&images, own, at);
     }
     if (!good && images.code == CLI_OK)
         cli_complain(store, "the store has \"%s\", which the backup lacks or has purged; restore into an empty store",

@@ -11,7 +11,8 @@ int earlier_run_is_possible(const struct cli_common *store, bool *out, uint64_t 
  * file `empty`. It leaves a store alone that has anything but what the chain with the ID `first` has brought. */
 int earlier_run_discard(const struct cli_common *store, const char *first, const char *empty);
 /* Versions are only added, so this fails if the store has a restored key that `unpacked`, which has the images up to
- * `image_ns`, has lost or purged since. */
-int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked, uint64_t image_ns);
+ * `image_ns`, has lost or purged since. `at` is the time to restore, or 0. */
+int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked, uint64_t image_ns,
+                      uint64_t at);
 
 #endif

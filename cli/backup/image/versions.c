@@ -165,7 +165,7 @@ static int copy_images(struct image_versions *self, const struct image_chain *ch
     const json_t *facts = chain->images[length - 1].facts;
     const bool is_last = length == chain->length;
     const bool between = self->at != 0 && self->at < backup_time(facts, "at_ns");
-    const bool history = is_last && (self->objects || between);
+    const bool history = is_last ? self->objects || between : self->overlap.is_needed;
     struct download copy = {.common = &self->scratch->store,
                             .map = json_object_get(facts, "map"),
                             .chain = chain,
@@ -202,6 +202,28 @@ static int copy_images(struct image_versions *self, const struct image_chain *ch
     return code == CLI_OK ? CLI_OK : CLI_ERROR;
 }
 
+static const json_t *lambdas_of(const json_t *facts)
+{
+    return json_object_get(json_object_get(facts, "map"), "lambdas");
+}
+
+/* For a time between two images. The restore takes the lambdas of the earlier one if they have changed since then. */
+static void compare_lambdas(struct image_versions *self, const struct image_chain *chain, uint64_t uploaded_ns)
+{
+    const json_t *before = lambdas_of(chain->images[chain->length - 2].facts);
+    const json_t *after = lambdas_of(image_chain_last(chain));
+    for (size_t i = 0; image_backlog_has_changed(self->backlog) && i < json_array_size(before); i++)
+        self->lacks_lambda |= backup_site_find(after, "name", json_array_get(before, i)) == NULL;
+    for (size_t i = 0; (self->lacks_lambda || uploaded_ns > self->at) && i < json_array_size(after); i++)
+        if (backup_site_find(before, "name", json_array_get(after, i)) == NULL)
+            image_backlog_drop(self->backlog, backup_text(json_array_get(after, i), "name"));
+}
+
+static bool is_between(const struct image_versions *self, const struct image_chain *chain)
+{
+    return self->at != 0 && self->at < backup_time(image_chain_last(chain), "at_ns") && chain->length > 1;
+}
+
 static int copy_chain(struct image_versions *self, const struct image_chain *chain, uint64_t *uploaded_ns)
 {
     bool continues = false;
@@ -211,12 +233,15 @@ static int copy_chain(struct image_versions *self, const struct image_chain *cha
     /* The target refuses an image from its own future, and this machine's clock may be ahead. */
     if (code == CLI_OK)
         code = copy_images(self, chain, chain->length, continues ? target_ns : clock_realtime_ns(), empty, uploaded_ns);
+    if (code == CLI_OK && self->lambdas && is_between(self, chain))
+        compare_lambdas(self, chain, *uploaded_ns);
     if (code == CLI_OK && self->objects && !self->skip_backlog)
         code = image_backlog_check(self->common, self->backlog);
     if (code == CLI_OK && continues)
         code = earlier_run_discard(self->common, backup_text(chain->images[0].facts, "id"), empty);
     if (code == CLI_OK && continues)
-        code = earlier_run_check(self->common, &self->scratch->store, backup_time(image_chain_last(chain), "at_ns"));
+        code = earlier_run_check(self->common, &self->scratch->store, backup_time(image_chain_last(chain), "at_ns"),
+                                 self->at);
     scratch_stop_store(self->scratch);
     free(empty);
     return code;
@@ -242,16 +267,20 @@ static bool pools_differ(const struct image_versions *self, const json_t *earlie
 int image_versions_extract(struct image_versions *self, const struct image_chain *chain)
 {
     const json_t *last = image_chain_last(chain);
-    const bool between = self->at != 0 && self->at < backup_time(last, "at_ns");
     uint64_t uploaded_ns = 0;
     self->copy = scratch_path(self->scratch, self->common, "versions.sluice");
     if (self->copy == NULL)
         return CLI_ERROR;
     int code = copy_chain(self, chain, &uploaded_ns);
-    if (code != CLI_OK || !between || chain->length == 1)
+    if (code != CLI_OK || !is_between(self, chain))
         return code;
+    const json_t *previous = chain->images[chain->length - 2].facts;
+    self->overlap = (struct image_overlap){.common = self->common, .at = self->at};
+    if (self->objects && image_overlap_find(&self->overlap, self->copy, previous, last) != CLI_OK)
+        return CLI_ERROR;
     /* A lambda or a policy from after that time may be the mistake that is being undone. */
-    if (!pools_differ(self, chain->images[chain->length - 2].facts, last) && uploaded_ns <= self->at)
+    if (!pools_differ(self, previous, last) && uploaded_ns <= self->at && !self->lacks_lambda &&
+        !self->overlap.is_needed)
         return CLI_OK;
     self->earlier = scratch_path(self->scratch, self->common, "earlier.sluice");
     code = copy_images(self, chain, chain->length - 1, clock_realtime_ns(), NULL, &uploaded_ns);
@@ -264,4 +293,5 @@ void image_versions_free(struct image_versions *self)
     free(self->copy);
     free(self->earlier);
     json_decref(self->backlog);
+    image_overlap_free(&self->overlap);
 }

@@ -4,6 +4,7 @@
 #define CLI_BACKUP_IMAGE_VERSIONS_H
 
 #include "cli/backup/image/chain.h"
+#include "cli/backup/image/overlap.h"
 #include "cli/backup/image/scratch.h"
 
 /* Set the first members and zero the rest. */
@@ -18,7 +19,10 @@ struct image_versions {
 
     /* Files in the scratch folder, which have the ID of the chain's full image. */
     char *copy;    /* as of the last image */
-    char *earlier; /* as of the one before, if lambdas or pools may have changed after `at`; else NULL */
+    char *earlier; /* as of the one before, if the restore needs its definitions or versions; else NULL */
+
+    bool lacks_lambda; /* the last image lacks a lambda of the one before, which may have been removed after `at` */
+    struct image_overlap overlap;
 };
 
 /* Returns an exit code. */

@@ -92,7 +92,9 @@ static const struct map_lambda *lambda_of(const struct backlog *self)
 
 static void lose(struct backlog *self, const char *reason)
 {
-    set(self, json_object_get(self->result, "lost"), lambda_of(self)->name, json_string(reason));
+    json_t *lost = json_object_get(self->result, "lost");
+    if (json_object_get(lost, lambda_of(self)->name) == NULL)
+        set(self, lost, lambda_of(self)->name, json_string(reason));
 }
 
 /* --- Runs --- */
@@ -395,6 +397,8 @@ void backlog_find(struct sluice_client *client, const struct sluice_call *call, 
                          .late = json_object(),
                          .keys = json_object(),
                          .unsent = json_object()};
+    if (map->unsubscribed.time_ns > self->until_ns)
+        set(self, json_object_get(self->result, "lost"), map->unsubscribed.lambda, json_string("changed"));
     /* The state of a fan-in may have inputs from after an earlier time. */
     for (size_t i = 0; !is_earlier && i < map->lambda_count; i++)
         note_fan_ins(self, &map->lambdas[i]);

@@ -8,6 +8,7 @@
  *
  *   waiting  By lambda, its events (protocol/lambda/waiting.h).
  *   lost     By lambda, why it has further ones: "ran" after `until_ns`, an "excess", a "large" run, or "unlisted".
+ *            One lambda is "changed" if any has lost a subscription since, whose events are then unknown.
  *   fan_ins  As keys, the state prefixes of the lambdas whose fan-ins can continue. */
 void backlog_find(struct sluice_client *client, const struct sluice_call *call, uint64_t until_ns, sluice_done done,
                   void *arg);

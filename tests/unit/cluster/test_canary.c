@@ -202,3 +202,34 @@ Test(canary, the_map_records_each_change_of_the_events_that_a_lambda_runs_from_l
         cr_expect_eq(thumb()->selection_ns, steps[i].stamps ? last.time : 1, "step %zu", i);
     }
 }
+
+Test(canary, the_map_records_each_change_that_ends_a_subscription_from_level_8_on, .fini = close_map)
+{
+    static const struct {
+        const char *change, *more;
+        unsigned version;
+        bool stamps;
+    } steps[] = {
+        {"lambda_enable", ",\"enabled\":false", 2, false},
+        {"lambda_put", ",\"deletes\":true", 3, false},
+        {"lambda_canary_put", ",\"deletes\":true,\"share\":5", 4, false},
+        {"lambda_canary_promote", "", 4, false},
+        {"lambda_put", ",\"label\":\"a\"", 5, true},
+        {"lambda_put", ",\"label\":\"a\",\"from\":2,\"to\":3", 6, false},
+        {"lambda_cancel_backfill", "", 6, true},
+        {"lambda_put", ",\"label\":\"a\",\"from\":2", 7, true},
+        {"lambda_cancel_backfill", "", 7, true},
+        {"lambda_delete", "", 7, true},
+    };
+    found(7);
+    cr_assert_eq(apply(upload("lambda_put", 1, ",\"order\":\"free\"")), SLUICE_OK, "%s", last.words);
+    cr_assert_eq(apply(upload("lambda_put", 2, "")), SLUICE_OK, "%s", last.words);
+    cr_assert_eq(come(8), SLUICE_OK);
+    cr_assert_eq(map->unsubscribed.time_ns, 0);
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        map->unsubscribed.time_ns = map->lambdas[0].selection_ns = 1;
+        cr_assert_eq(apply(upload(steps[i].change, steps[i].version, steps[i].more)), SLUICE_OK, "%s", last.words);
+        cr_expect_eq(map->unsubscribed.time_ns, steps[i].stamps ? last.time : 1, "step %zu", i);
+    }
+    cr_expect_str_eq(map->unsubscribed.lambda, "thumb");
+}
