@@ -4485,6 +4485,7 @@ components:
       properties:
         name: {type: string}
         pins: {$ref: "#/components/schemas/PinnedVersions", description: Only in the response to an upload.}
+        results_outdated: {description: "Present if it has not followed a change of its inputs since its last backfill. The counters `outdated_runs` and `withheld_revisions` say how often, since each node started.", type: boolean}
         outputs: {description: "Each key that it has written begins with one of these.", type: array, items: {type: string}}
         object: {description: "Only in the response to an upload from an object: the version that was read.", type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}
         version: {type: integer}

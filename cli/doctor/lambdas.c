@@ -84,11 +84,14 @@ static void check_batches(struct findings *out, const json_t *lambda, const char
 
 static void check_repeats(struct findings *out, const json_t *lambda, const char *name)
 {
-    if (json_integer_value(json_object_get(json_object_get(lambda, "counters"), "outdated_runs")) == 0)
+    if (!json_is_true(json_object_get(lambda, "results_outdated")))
         return;
-    findings_add(out, FINDING_NOTE, "lambdas",
-                 "%s has results whose inputs have changed since, and cannot repeat their runs", name);
-    findings_advise(out, "A lateness and `--wait-for` make its first runs wait for delayed readings.");
+    findings_add(out, FINDING_NOTE, "lambdas", "%s has outdated results, because it cannot follow changed inputs",
+                 name);
+    findings_advise(out,
+                    "`sluice lambda set %s --from TIME --replace` runs it again, with any calls over the network. A "
+                    "lateness and `--wait-for` make its first runs wait for delayed readings.",
+                    name);
 }
 
 static void show_load(struct findings *out, const json_t *lambda)

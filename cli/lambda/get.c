@@ -137,6 +137,8 @@ static void print_summary(const json_t *lambda)
     const size_t incomplete = json_array_size(json_object_get(json_object_get(lambda, "backfill"), "incomplete"));
     (void)snprintf(scratch, sizeof(scratch), "%u earlier", (unsigned)incomplete);
     print_row("backfill gaps", incomplete > 0 ? scratch : NULL);
+    print_row("results",
+              json_is_true(json_object_get(lambda, "results_outdated")) ? "outdated; see `sluice doctor`" : NULL);
     print_row("canary", json_is_object(json_object_get(lambda, "canary")) ? "see `sluice lambda canary`" : NULL);
     print_row("warning", json_string_value(json_object_get(lambda, "warning")));
     print_row("warning", json_string_value(json_object_get(lambda, "batch_warning")));

@@ -201,6 +201,8 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
         json_object_set_new(document, FIRST_NAME, json_string(lambda->first_name));
     if (lambda->permissions != NULL)
         json_object_set(document, "permissions", lambda->permissions);
+    if (lambda->missed_ns != 0)
+        json_object_set_new(document, "results_outdated", json_true());
     if (lambda->outputs != NULL)
         json_object_set_new(document, "outputs", json_deep_copy(lambda->outputs));
     json_object_set_new(document, "timers", timers_json(lambda));

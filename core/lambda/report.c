@@ -24,9 +24,7 @@ void lambda__slot_clear(struct lambda__slot *slot)
     json_decref(outputs->listed_joins);
     json_decref(outputs->unlisted_joins);
     json_decref(outputs->followed);
-    /* Results of the former lambda may still wait for a round. */
-    *outputs = (struct lambda__outputs){
-        .is_awaited = outputs->is_awaited, .rounds = outputs->rounds, .recorded = outputs->recorded};
+    *outputs = (struct lambda__outputs){0};
     pthread_mutex_lock(&slot->host->report_lock);
     for (size_t i = 0; i < LAMBDA_LOG_LINES; i++) {
         free(slot->lines[i]);

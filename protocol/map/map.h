@@ -241,8 +241,8 @@ struct map_lambda {
     struct json_t *output_times;
     struct json_t *joins; /* see joins.h; NULL: no run has read by event time */
     uint64_t disabled_ns; /* since when it has been disabled, if it has outputs; else 0 */
-    uint64_t missed_ns;   /* from this event time on, its joins or windows may have missed inputs; 0: never */
-    uint64_t suspect_ns;  /* the same, until a node has checked whether they can have passed that time */
+    uint64_t missed_ns;   /* not 0: it has outdated results. 0.7.0 gave the event time of the first */
+    uint64_t suspect_ns;  /* the same, until a node of 0.7.0 has checked it */
 };
 
 #define MAP_KEYS_MAX  16u

@@ -6,6 +6,57 @@
 #include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/graph/stages.h"
 
+constexpr uint32_t OUTDATED_LEVEL = 8;
+
+/* --- Below OUTDATED_LEVEL, where the nodes of 0.7.0 send suspects and must get the same map --- */
+
+static void add_suspects(struct edit *edit)
+{
+    const json_t *suspects = json_object_get(edit->document, STAGES_SUSPECTS);
+    for (size_t i = 0; i < edit->next->lambda_count; i++) {
+        struct map_lambda *each = &edit->next->lambdas[i];
+        uint64_t from = 0;
+        if (change__number(json_object_get(suspects, each->name), &from) &&
+            stages_earlier(each->missed_ns, from) != each->missed_ns)
+            each->suspect_ns = stages_earlier(each->suspect_ns, from);
+    }
+}
+
+/* Any later change may have added to the suspicion, or ended it. */
+static void end_suspicion(struct edit *edit, struct map_lambda *lambda, bool has_missed)
+{
+    uint64_t epoch = 0;
+    if (!change__number(json_object_get(edit->document, "epoch"), &epoch) || epoch != edit->change->map->epoch) {
+        change__refuse(edit, SLUICE_CONFLICT, "the cluster map has changed");
+        return;
+    }
+    if (has_missed)
+        lambda->missed_ns = stages_earlier(lambda->missed_ns, lambda->suspect_ns);
+    lambda->suspect_ns = 0;
+}
+
+/* Has a backfill that replaces the results from that event time on begun in this change, or said why it cannot? */
+static bool begins_to_replace(const struct map_lambda *before, const struct map_lambda *after, uint64_t from)
+{
+    const struct map_background *was = &before->background, *is = &after->background;
+    return was->replace.phase == REPLACE_WAITING && !was->cancelled && is->started_ns == was->started_ns &&
+           (is->replace.phase == REPLACE_CLEARED || is->replace.refusal[0] != '\0') && is->replace.from_ns <= from &&
+           is->replace.to_ns == REPLACE_NO_END;
+}
+
+static void inherit_marks(const struct edit *edit, const struct map_lambda *before, struct map_lambda *after)
+{
+    after->missed_ns = stages_earlier(after->missed_ns, before->missed_ns);
+    if (json_object_get(edit->document, STAGES_HAS_MISSED) == NULL)
+        after->suspect_ns = stages_earlier(after->suspect_ns, before->suspect_ns);
+    if (begins_to_replace(before, after, after->missed_ns))
+        after->missed_ns = 0;
+    if (begins_to_replace(before, after, after->suspect_ns))
+        after->suspect_ns = 0;
+}
+
+/* --- What the nodes note --- */
+
 static enum sluice_status add_all(struct map_lambda *lambda, const json_t *outputs)
 {
     for (size_t i = 0; i < json_array_size(outputs); i++) {
@@ -40,18 +91,6 @@ enum sluice_status change__take_outputs(struct edit *edit, struct map_lambda *la
     return add_all(lambda, outputs);
 }
 
-static void add_suspects(struct edit *edit)
-{
-    const json_t *suspects = json_object_get(edit->document, STAGES_SUSPECTS);
-    for (size_t i = 0; i < edit->next->lambda_count; i++) {
-        struct map_lambda *each = &edit->next->lambdas[i];
-        uint64_t from = 0;
-        if (change__number(json_object_get(suspects, each->name), &from) &&
-            stages_earlier(each->missed_ns, from) != each->missed_ns)
-            each->suspect_ns = stages_earlier(each->suspect_ns, from);
-    }
-}
-
 /* False: no memory. */
 static bool add_joins(const struct edit *edit, struct map_lambda *lambda)
 {
@@ -60,19 +99,6 @@ static bool add_joins(const struct edit *edit, struct map_lambda *lambda)
         return true;
     more.noted_ns = edit->change->time;
     return joins_add(&lambda->joins, &more);
-}
-
-/* Any later change may have added to the suspicion, or ended it. */
-static void end_suspicion(struct edit *edit, struct map_lambda *lambda, bool has_missed)
-{
-    uint64_t epoch = 0;
-    if (!change__number(json_object_get(edit->document, "epoch"), &epoch) || epoch != edit->change->map->epoch) {
-        change__refuse(edit, SLUICE_CONFLICT, "the cluster map has changed");
-        return;
-    }
-    if (has_missed)
-        lambda->missed_ns = stages_earlier(lambda->missed_ns, lambda->suspect_ns);
-    lambda->suspect_ns = 0;
 }
 
 enum sluice_status change__lambda_outputs(struct edit *edit)
@@ -109,15 +135,6 @@ static void stamp_disabled(struct edit *edit)
     }
 }
 
-/* Has a backfill that replaces the results from that event time on begun in this change, or said why it cannot? */
-static bool begins_to_replace(const struct map_lambda *before, const struct map_lambda *after, uint64_t from)
-{
-    const struct map_background *was = &before->background, *is = &after->background;
-    return was->replace.phase == REPLACE_WAITING && !was->cancelled && is->started_ns == was->started_ns &&
-           (is->replace.phase == REPLACE_CLEARED || is->replace.refusal[0] != '\0') && is->replace.from_ns <= from &&
-           is->replace.to_ns == REPLACE_NO_END;
-}
-
 static bool have_same_watches(const struct map_lambda *left, const struct map_lambda *right)
 {
     bool same = left->watch_count == right->watch_count;
@@ -127,16 +144,23 @@ static bool have_same_watches(const struct map_lambda *left, const struct map_la
     return same;
 }
 
+/* One that only follows an earlier stage's backfill does not count. */
+static bool starts_backfill(const struct edit *edit, const struct map_lambda *lambda)
+{
+    const char *name = text_of(edit, "name");
+    return name != NULL && strcmp(name, lambda->name) == 0 && json_object_get(edit->document, "from") != NULL;
+}
+
 /* A new version of a lambda starts without all this. */
 static enum sluice_status inherit(const struct edit *edit, const struct map_lambda *before, struct map_lambda *after)
 {
-    after->missed_ns = stages_earlier(after->missed_ns, before->missed_ns);
-    if (json_object_get(edit->document, STAGES_HAS_MISSED) == NULL)
-        after->suspect_ns = stages_earlier(after->suspect_ns, before->suspect_ns);
-    if (begins_to_replace(before, after, after->missed_ns))
-        after->missed_ns = 0;
-    if (begins_to_replace(before, after, after->suspect_ns))
+    if (edit->next->level < OUTDATED_LEVEL) {
+        inherit_marks(edit, before, after);
+    } else {
+        const uint64_t missed = stages_earlier(after->missed_ns, stages_earlier(before->missed_ns, before->suspect_ns));
+        after->missed_ns = starts_backfill(edit, after) ? 0 : missed;
         after->suspect_ns = 0;
+    }
     if (after->output_times == NULL && before->output_times != NULL &&
         (after->output_times = json_deep_copy(before->output_times)) == NULL)
         return SLUICE_MEMORY;

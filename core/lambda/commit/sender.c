@@ -130,7 +130,7 @@ static bool may_send(const struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
     const struct lambda__outbox *outbox = &event->outbox;
-    return event->state == LAMBDA__SENDING && outbox->round <= feed->slot->outputs.recorded &&
+    return event->state == LAMBDA__SENDING &&
            (!lambda__feed_stopping(feed) ||
             (outbox->commit_kind != LAMBDA__NO_COMMIT && outbox->commit != LAMBDA__UNSENT && !feed->delivery->closing));
 }

@@ -154,7 +154,6 @@ bool lambda__outbox_share(const struct lambda__outbox *whole, const struct lambd
                           struct lambda__outbox *out)
 {
     out->kind = whole->kind;
-    out->round = whole->round;
     for (const struct lambda__effect *effect = whole->first; effect != NULL; effect = effect->next)
         if (effect->member == event->member && !effect_copy(out, effect))
             return false;

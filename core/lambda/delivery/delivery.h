@@ -41,7 +41,6 @@ enum delivery_fact {
     DELIVERY_GUEST,    /* another node asks for a run */
     DELIVERY_VERSIONS, /* the versions of `slot` that are in service have changed, or the lateness of their joins */
     DELIVERY_INPUTS,   /* the inputs of the joins of `slot` have moved on */
-    DELIVERY_RECORDED, /* the cluster map has the findings of the last round of `slot`; see outputs__.h */
     DELIVERY_PEERS,    /* `nodes` have gained or lost the ability to run events */
     DELIVERY_CLOSING,  /* all feeds have been stopped */
 };
@@ -143,9 +142,6 @@ struct delivery {
     struct lambda__slot *slots;       /* one for each name; the caller adds them between steps */
     struct delivery_branch *branches; /* heap; the caller replaces them between steps */
     size_t branch_count;
-    /* The caller replaces this list between steps: the prefixes that may lead to a join. NULL: no result can be missed.
-     */
-    struct json_t *read_prefixes;
     unsigned feed_count;
     unsigned working;                                       /* workers that have an event */
     unsigned abandoned;                                     /* workers whose run was given up, and has not returned */

@@ -86,7 +86,6 @@ struct lambda__outbox {
     const uint8_t **member_evidence;  /* in its place, that of each event of a batch whose writes name theirs */
     unsigned member_count;
     uint64_t after; /* of a batch's event: its writes must follow this timestamp */
-    uint64_t round; /* it is sent only when this round has been recorded; see outputs__.h */
     enum lambda__result_kind {
         LAMBDA__RAN_HERE,
         LAMBDA__RAN_ELSEWHERE,

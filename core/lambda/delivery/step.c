@@ -122,9 +122,6 @@ static void take_fact(struct delivery *self, const struct delivery_input *input)
     case DELIVERY_INPUTS:
         lambda__joins_follow(input->slot);
         break;
-    case DELIVERY_RECORDED:
-        lambda__outputs_end_round(input->slot);
-        break;
     case DELIVERY_PEERS:
         lambda__away_recall(self, input->nodes);
         break;
@@ -158,7 +155,6 @@ void delivery_respond(struct run_request *request)
 void delivery_deinit(struct delivery *self)
 {
     free(self->branches);
-    json_decref(self->read_prefixes);
     lambda__names_free(self);
     lambda__spares_free(self);
 }

@@ -110,6 +110,10 @@ void lambda__count(struct lambda__slot *slot, const char *name, int64_t delta)
     size_t size = name == NULL ? 0 : strlen(name);
     if (size == 0 || size >= sizeof(slot->counters->name) || !text_utf8_valid(name, size))
         return;
+    /* Counters start anew with the node, so the cluster map keeps the fact that these have risen. */
+    if ((strcmp(name, "outdated_runs") == 0 || strcmp(name, "withheld_revisions") == 0) &&
+        !atomic_exchange(&slot->outputs.is_outdated, true))
+        sem_post(&slot->host->watermarks_wake);
     pthread_mutex_lock(&slot->host->report_lock);
     size_t i = 0;
     while (i < slot->counter_count && strcmp(slot->counters[i].name, name) != 0)

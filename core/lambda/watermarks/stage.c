@@ -3,6 +3,7 @@
 #include "core/lambda/patience.h"
 #include "core/lambda/timers/upstream__.h"
 #include "core/lambda/watermarks/stage__.h"
+#include "protocol/lambda/graph/stages.h"
 
 #define CALL_NS (1 * NS_PER_S)
 

@@ -3,6 +3,7 @@
 
 #include "core/lambda/patience.h"
 #include "core/lambda/watermarks/tracker__.h"
+#include "protocol/lambda/graph/stages.h"
 
 #define SAMPLE_NS (250 * NS_PER_MS) /* a shard that takes longer counts by its lateness */
 

@@ -10,7 +10,6 @@
 #include "core/base/log/log.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/patience.h"
-#include "core/lambda/watermarks/missed__.h"
 #include "core/lambda/watermarks/readers__.h"
 #include "core/lambda/watermarks/windows__.h"
 #include "core/lambda/workers/workers__.h"
@@ -21,7 +20,6 @@
 #define PAUSE_NS     (5 * NS_PER_MS)
 #define PAUSE_MAX_NS (200 * NS_PER_MS)
 #define SOURCES_NS   (500 * NS_PER_MS)
-#define SUSPECTS_NS  (1 * NS_PER_S) /* until a check is repeated */
 #define LOG_AFTER_NS (5 * NS_PER_S)
 #define LOG_EVERY_NS (60 * NS_PER_S)
 #define VERSIONS     4U
@@ -35,7 +33,7 @@ struct lambda__watermarks {
     char *map_text; /* NULL: nothing in it waits, or no memory */
     /* The thread's. */
     struct readers readers;
-    uint64_t due_ns, sources_ns, suspects_ns; /* monotonic */
+    uint64_t due_ns, sources_ns; /* monotonic */
 };
 
 static void versions_of(const struct lambda__slot *slot, struct lambda *out[VERSIONS])
@@ -132,18 +130,7 @@ static void serve_windows(struct lambda__watermarks *self)
     }
 }
 
-/* --- Suspects and sources --- */
-
-static void check_suspects(struct lambda__watermarks *self)
-{
-    if (clock_monotonic_ns() >= self->suspects_ns) {
-        lambda__unlock(self->host);
-        self->suspects_ns =
-            missed_check_suspect(&self->readers.survey) ? clock_monotonic_ns() + SUSPECTS_NS : UINT64_MAX;
-        pthread_mutex_lock(&self->host->lock);
-    }
-    self->due_ns = MIN(self->due_ns, self->suspects_ns);
-}
+/* --- Sources --- */
 
 static void note_source(void *arg, const struct map_timing *timing)
 {
@@ -177,7 +164,7 @@ static void take_map(struct lambda__watermarks *self)
         LOG_ERROR("lambda", "joins wait for the next cluster map, because this one cannot be copied: %s", error);
     free(text);
     readers_reset(&self->readers, map);
-    self->sources_ns = self->suspects_ns = 0;
+    self->sources_ns = 0;
     pthread_mutex_lock(&self->host->lock);
 }
 
@@ -186,11 +173,8 @@ static void make_round(struct lambda__watermarks *self)
     self->due_ns = UINT64_MAX;
     if (self->has_new_map)
         take_map(self);
-    check_suspects(self);
     for (struct lambda__slot *slot = self->host->delivery.slots; slot != NULL; slot = slot->next) {
-        if (self->has_new_map) /* the findings are relative to that one */
-            take_map(self);
-        const uint64_t due_ns = lambda__outputs_record(slot, &self->readers.survey);
+        const uint64_t due_ns = lambda__outputs_record(slot);
         self->due_ns = MIN(self->due_ns, due_ns);
     }
     if (self->readers.survey.map == NULL)
@@ -264,20 +248,14 @@ void lambda__watermarks_stop(struct lambda_host *host)
 
 /* --- The reactor's side --- */
 
-struct timings {
-    bool has_sources, has_lateness;
-};
-
 static void note_timing(void *arg, const struct map_timing *timing)
 {
-    struct timings *self = arg;
-    self->has_sources |= timing->sources != NULL;
-    self->has_lateness |= timing->lateness_ns != 0;
+    *(bool *)arg |= timing->sources != NULL;
 }
 
-static struct timings timings_of(const struct map *map, const char *prefixes)
+static bool has_sources(const struct map *map, const char *prefixes)
 {
-    struct timings found = {0};
+    bool found = false;
     for (; *prefixes != '\0'; prefixes = wait_for_next(prefixes))
         map_timings_each(map, prefixes, wait_for_size(prefixes), note_timing, &found);
     return found;
@@ -295,7 +273,7 @@ static bool joins_follow(struct lambda__slot *slot, const struct map *map, bool 
         joins = true;
         const uint64_t lateness = wait_for_lateness(versions[i]->options.wait_for, map);
         versions[i]->inputs.lowered |= atomic_exchange(&versions[i]->lateness_ns, lateness) > lateness;
-        lambda__inputs_reset(&versions[i]->inputs, tracked, timings_of(map, versions[i]->options.wait_for).has_sources);
+        lambda__inputs_reset(&versions[i]->inputs, tracked, has_sources(map, versions[i]->options.wait_for));
     }
     if (joins)
         lambda__versions_follow(slot);
@@ -305,15 +283,13 @@ static bool joins_follow(struct lambda__slot *slot, const struct map *map, bool 
 void lambda__watermarks_follow(struct lambda_host *host, const struct map *map)
 {
     struct lambda__watermarks *self = host->watermarks;
-    const struct timings timings = timings_of(map, "/\n");
-    bool waits = timings.has_sources || timings.has_lateness; /* an import's results can be late */
+    bool waits = has_sources(map, "/\n");
     host->map_epoch = map->epoch;
     for (struct lambda__slot *slot = host->delivery.slots; slot != NULL; slot = slot->next) {
         const struct map_lambda *entry = map_lambda_find(map, slot->name);
-        waits |=
-            joins_follow(slot, map, self != NULL) || (entry != NULL && (stages_waits(entry) || entry->suspect_ns != 0));
+        waits |= joins_follow(slot, map, self != NULL) || (entry != NULL && stages_waits(entry));
     }
-    lambda__outputs_follow(host, map, self != NULL && waits);
+    lambda__outputs_follow(host, map);
     if (self == NULL)
         return;
     free(self->map_text);

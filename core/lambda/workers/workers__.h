@@ -39,12 +39,10 @@ bool lambda__warm_enough(struct lambda *lambda);
 void lambda__warmers_stop(struct lambda_host *host);
 
 /* outputs.c; under host->lock. */
-struct survey;
-/* Gives up the lock while it adds the slot's outputs and findings to the cluster map. The survey has the last map.
- * Returns when to call it again, even if nothing changes. */
-uint64_t lambda__outputs_record(struct lambda__slot *slot, const struct survey *survey);
-/* `may_miss`: the map has a lambda or a pool for which a result can come too late. */
-void lambda__outputs_follow(struct lambda_host *host, const struct map *map, bool may_miss);
+/* Gives up the lock while it adds what the cluster map lacks about the slot's lambda. Returns when to call it again,
+ * even if nothing changes. */
+uint64_t lambda__outputs_record(struct lambda__slot *slot);
+void lambda__outputs_follow(struct lambda_host *host, const struct map *map);
 
 /* watermarks.c */
 enum sluice_status lambda__watermarks_start(struct lambda_host *host) SLUICE_MUST_CHECK;

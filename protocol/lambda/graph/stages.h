@@ -22,9 +22,8 @@
 /* The members that a backup keeps, and a restore passes on in the lambda's manifest. */
 #define STAGES_LEARNED STAGES_OUTPUTS, STAGES_TIMES, STAGES_MISSED
 
-/* The change concerns the lambda "name" with this "identity". It may add STAGES_OUTPUTS, joins and STAGES_SUSPECTS,
- * which has an event time for each other lambda's name. Or it ends the suspicion of the lambda itself, if the map still
- * has the "epoch": STAGES_HAS_MISSED says whether the lambda is marked in its place. */
+/* The change concerns the lambda "name" with this "identity". It may add STAGES_OUTPUTS, joins and STAGES_MISSED.
+ * Nodes of 0.7.0 also send STAGES_SUSPECTS, and then STAGES_HAS_MISSED for each. */
 #define STAGES_CHANGE     "lambda_outputs"
 #define STAGES_SUSPECTS   "suspects"
 #define STAGES_HAS_MISSED "has_missed"

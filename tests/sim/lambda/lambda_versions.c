@@ -45,7 +45,7 @@ struct lambda *sim_version_create(struct sim_lambda *self)
                                           .batch_ms = drawn->batch_ms,
                                           .deterministic = drawn->deterministic,
                                           .deletes = 1,
-                                          .cut = drawn->records ? LAMBDA_CUT_ORIGIN : LAMBDA_CUT_EVENT,
+                                          .cut = drawn->notes_outputs ? LAMBDA_CUT_ORIGIN : LAMBDA_CUT_EVENT,
                                           .limits.network = drawn->network},
                               .routes = calloc(2, sizeof(*lambda->routes)),
                               .keys = calloc(1, sizeof(*lambda->keys)),

@@ -38,7 +38,7 @@ void sim_lambda_draw(void)
     self->total = self->state != SIM_NO_STATE && self->batch == 0 && sim.seed % 5 < 2;
     self->lateness_ms = one_in(6) ? 30 : 0;
     self->tracked = self->lateness_ms != 0 && sim.seed % 2 == 0;
-    self->records = sim.seed % 4 == 1;
+    self->notes_outputs = sim.seed % 4 == 1;
     self->queue_events = one_in(2) ? 4 : 64;
     self->placed = one_in(4) || sim_dispatches;
     self->network = one_in(8);
@@ -99,12 +99,8 @@ static void send_requests(struct sim_node *node, struct run_request *request)
 {
     struct sim_lambda *self = node->lambda;
     for (struct run_request *next; request != NULL; request = next) {
-        const struct lambda__event *event = lambda__request_of(request)->event;
         next = request->next;
         request->sender = node;
-        if (event != NULL && event->outbox.round > event->item.feed->slot->outputs.recorded)
-            sim_fail("a result of event %llu is sent before its round is recorded",
-                     (unsigned long long)event->revision);
         sim_run_end_refusal(request);
         sim.user = &self->user;
         if (self->user.client == NULL)
@@ -166,7 +162,6 @@ void sim_lambda_step(struct sim_node *node, struct delivery_input input)
         self->engine.level = MAX(self->engine.level, PARKED_RETRY_LEVEL);
     delivery_step(&self->engine, &input, &actions);
     sim.totals.conflicts += self->slot.statistics.conflicts - conflicts;
-    self->owes_round |= actions.needs_watermarks;
     send_requests(node, actions.requests);
     tell_notes(node, actions.notes);
     free_leftovers(&actions);
@@ -240,25 +235,6 @@ static bool worker_begin(struct sim_node *node)
 
 /* --- Turns --- */
 
-/* A round lasts several turns, and begins only if the engine has asked for it. True: call it again soon. */
-static bool record_outputs(struct sim_node *node)
-{
-    struct sim_lambda *self = node->lambda;
-    const bool is_asked = self->owes_round;
-    bool goes_on = false;
-    self->owes_round = false;
-    for (struct lambda__slot *slot = &self->slot; sim_delivery.records && slot != NULL; slot = slot->next) {
-        struct lambda__outputs *outputs = &slot->outputs;
-        if (outputs->rounds > outputs->recorded && one_in(2))
-            sim_lambda_step(node, (struct delivery_input){.fact = DELIVERY_RECORDED, .slot = slot});
-        if (outputs->rounds == outputs->recorded && is_asked && outputs->is_awaited)
-            (void)lambda__outputs_begin_round(outputs);
-        self->owes_round |= is_asked && outputs->is_awaited;
-        goes_on |= outputs->rounds > outputs->recorded;
-    }
-    return goes_on;
-}
-
 /* Returns when the next turn is due. */
 static uint64_t work(struct sim_node *node)
 {
@@ -275,9 +251,7 @@ static uint64_t work(struct sim_node *node)
     }
     while (delivery_has_work(&self->engine) && worker_begin(node))
         continue;
-    const bool records = record_outputs(node) || delivery_has_work(&self->engine);
     uint64_t due = self->engine.due_ns == UINT64_MAX ? UINT64_MAX : MAX(self->engine.due_ns, now_ns()) - NS_PER_S;
-    due = records && sim_delivery.records ? MIN(due, sim.now + NS_PER_MS) : due;
     for (const struct sim_worker *worker = self->workers; worker != NULL; worker = worker->next)
         due = MIN(due, worker->ends_ns);
     return self->slot.current->absent || awaits_inputs ? MIN(due, sim.now + 50 * NS_PER_MS) : due;
@@ -338,8 +312,7 @@ void sim_lambda_start(struct sim_node *node)
                                                  .tries = 3,
                                                  .queue_events_max = sim_delivery.queue_events,
                                                  .node = (uint16_t)node->id,
-                                                 .watermarks = sim_delivery.records},
-                                     .read_prefixes = sim_delivery.records ? json_pack("[s]", "") : NULL,
+                                                 .watermarks = sim_delivery.notes_outputs},
                                      .map_stamp = 1,
                                      .slots = &self->slot};
     self->slot = (struct lambda__slot){.delivery = &self->engine, .name = RUN_LAMBDA, .has_peers = sim_delivery.placed};

@@ -48,7 +48,7 @@ struct sim_delivery {
     bool one_shard;                 /* all effects of an event go to the shard of its output */
     struct map_background backfill; /* `started_ns` 0: there is none. If it is split, it holds live results back */
     bool tracked;                   /* its join also waits for inputs, which advance now and then */
-    bool records;                   /* its results wait for rounds, as if the cluster map never listed its outputs */
+    bool notes_outputs;             /* and reads at its origin's cut */
     bool refuses;    /* some runs have a write that is refused, once the cluster's level lets them park it */
     bool may_refuse; /* it has reached that level */
     bool misled;     /* some hints name the wrong shard */
@@ -99,7 +99,6 @@ struct sim_lambda {
     struct sim_worker *workers;
     struct sim_feed feeds[RUN_STREAMS];
     uint64_t starts;  /* of its process */
-    bool owes_round;  /* the engine has asked for one */
     uint64_t poke_ns; /* when its next turn is due; 0: none is */
 };
 

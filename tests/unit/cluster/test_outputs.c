@@ -87,7 +87,7 @@ Test(outputs, malformed_times_are_refused)
     }
 }
 
-Test(outputs, a_suspicion_ends_only_in_the_map_in_which_it_was_checked)
+Test(outputs, at_level_7_a_suspicion_ends_only_in_the_map_in_which_it_was_checked)
 {
     cr_assert_eq(note("stage", "\"outputs\":[\"w/a\"],\"suspects\":{\"join\":50,\"gone\":1}"), SLUICE_OK);
     const uint64_t checked = map->epoch;
@@ -102,4 +102,18 @@ Test(outputs, a_suspicion_ends_only_in_the_map_in_which_it_was_checked)
     cr_assert_eq(decide("true", map->epoch), SLUICE_OK);
     cr_assert_eq(note("stage", "\"suspects\":{\"join\":70}"), SLUICE_OK);
     cr_assert(named("join")->suspect_ns == 0 && named("join")->missed_ns == 60);
+}
+
+Test(outputs, the_marks_of_level_7_last_until_the_next_backfill)
+{
+    cr_assert_eq(note("stage", "\"suspects\":{\"join\":50},\"missed_ns\":\"40\""), SLUICE_OK);
+    cr_assert_eq(upload("stage", 2, ",\"from\":\"1\""), SLUICE_OK, "%s", last.words);
+    cr_assert_eq(change("{\"change\":\"node_register\",\"node\":1,\"incarnation\":\"1\",\"addresses\":[],"
+                        "\"levels\":[1,8]}"),
+                 SLUICE_OK);
+    cr_assert_eq(map->level, 8);
+    cr_assert_eq(upload("join", 2, ""), SLUICE_OK);
+    cr_assert(named("join")->suspect_ns == 0 && named("join")->missed_ns == 50);
+    cr_assert_eq(upload("join", 3, ",\"from\":\"1\""), SLUICE_OK, "%s", last.words);
+    cr_assert(named("join")->missed_ns == 0 && named("stage")->missed_ns == 40);
 }

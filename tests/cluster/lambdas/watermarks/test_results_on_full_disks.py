@@ -12,7 +12,7 @@ from delivery_kit import pool, wait_idle, wait_status
 from harness import Cluster
 from lambda_kit import PATIENCE_S
 from lambda_upload import install_lambda
-from marks_kit import NETWORK, MarkedFarm, load, past_frames
+from marks_kit import NETWORK, MarkedFarm, await_outdated, load, past_frames, replace
 from sluice_cli import start_cli
 from watermarks_kit import Farm, S
 
@@ -77,8 +77,8 @@ def test_the_first_results_of_an_import_outdate_the_join_afterwards(cluster: Clu
     with full(cluster, disk):
         farm.gate.unlink()
         wait_status(cluster, stage, lambda now: "disk is" in (now["error"] or ""))
-    wait_status(cluster, join, lambda now: now["counters"].get("outdated_runs"))
-    cluster.cli("lambda", "set", join, "--from", "0", "--replace")
+    await_outdated(cluster, join, "outdated_runs")
+    replace(cluster, join)
     farm.expect([1, 2])
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from delivery_kit import pool, wait_status
 from lambda_kit import PATIENCE_S
-from marks_kit import past_frames
+from marks_kit import NETWORK, MarkedFarm, await_outdated, past_frames, replace
 from mirror_sites import Mirror, Site
 from waiting import wait_for
 from watermarks_kit import Farm, S
@@ -20,16 +20,16 @@ pytestmark = pytest.mark.deep
 
 @pytest.fixture(scope="module")
 def sites() -> Iterator[tuple[Site, Site]]:
-    with Site() as source, Site() as target:
+    with Site() as source, Site(*NETWORK) as target:
         yield source, target
 
 
 class Barn:
     """The scale is at the source, and the frames, the join and the window are at the target."""
 
-    def __init__(self, sites: tuple[Site, Site], folder: Path, direction: str, **policy: Any) -> None:
+    def __init__(self, sites: tuple[Site, Site], folder: Path, direction: str, farm: type[Farm] = Farm, **policy: Any) -> None:
         self.source, self.target = sites
-        self.farm = Farm(self.target, folder, weights=policy)
+        self.farm = farm(self.target, folder, weights=policy)
         self.mirror = Mirror(f"{self.farm.name}-edge", *sites, direction)
         self.mirror.into = f"{self.farm.name}/weights/"
         self.client, self.key = sluice.Client(self.source.url), f"{self.mirror.name}/scale"
@@ -99,6 +99,20 @@ def test_the_target_follows_corrections_and_withdrawals(sites: tuple[Site, Site]
         for weight in range(10, 15):
             barn.client.put_many([(barn.key, weight, first - S)], replace=True, backfill=True)
         barn.expect(1, 14, [14])
+
+
+def test_doctor_names_the_targets_lambdas_that_cannot_follow(sites: tuple[Site, Site], tmp_path: Path) -> None:
+    barn = Barn(sites, tmp_path, "to", MarkedFarm, **SOURCED)
+    with barn.mirror:
+        first = barn.cow(1)
+        barn.report(first + S // 10)
+        barn.expect(1, 1, [1])
+        barn.client.put_many([(barn.key, 5, first)], replace=True, backfill=True)
+        await_outdated(barn.target, barn.join, "outdated_runs")
+        await_outdated(barn.target, barn.window, "withheld_revisions")
+        for name in barn.join, barn.window:
+            replace(barn.target, name)
+        barn.expect(1, 5, [5])
 
 
 @pytest.mark.long
