@@ -21,14 +21,13 @@
 #define WIRE_AUTHOR_COPY       128U /* a restatement or reinstatement; `sequence` is its original's number, or 0 if gone */
 #define WIRE_AUTHOR_WITHDRAWAL 256U /* or the tombstone that ends one */
 /* Only for a query_authors. */
-#define WIRE_AUTHOR_HIDDEN 512U  /* a correction has superseded it, or it is no reading */
-#define WIRE_AUTHOR_SOLE   1024U /* its run has written nothing else */
+#define WIRE_AUTHOR_HIDDEN 512U /* a correction has superseded it, or it is no reading */
 
 struct wire_author {
     uint64_t client, sequence; /* as in wire_command */
     struct run_origin origin;  /* as run_origin_of gives it */
     uint32_t flags;            /* WIRE_AUTHOR_... */
-    uint32_t reserved;
+    uint32_t results;          /* of its run, as WIRE_RUN_RESULTS has it; only with_copies asks for it */
 };
 _Static_assert(sizeof(struct wire_author) == 56, "frozen layout");
 

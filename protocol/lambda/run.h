@@ -128,6 +128,9 @@ static inline bool run_origin_only_dated(const struct run_origin *origin)
 #define WIRE_RUN_CHAINED 128u
 /* The run's evidence precedes the checks, and follows all parts of a fixed size. */
 #define WIRE_RUN_EVIDENCE 256u
+/* From RUN_REVISIONS_LEVEL on, these flags hold the number of the event's results in this run; 0: it is unknown. */
+#define WIRE_RUN_RESULTS_SHIFT 16u
+#define WIRE_RUN_RESULTS       (0x7ffu << WIRE_RUN_RESULTS_SHIFT)
 
 /* Lets a feed send a command while its predecessor in the same shard is still on its way. Unless the shard has recorded
  * the predecessor, it answers CONFLICT and changes nothing. All runs of an event share one identity, so the link also
@@ -278,6 +281,7 @@ struct lambda_write {
     const uint8_t *evidence;          /* likewise */
     uint32_t timeout_ms; /* wire_command.deadline is the present HLC and this: a write that is held up for longer than
                             the watermark stays behind could otherwise apply again what its shard has forgotten */
+    uint32_t results;    /* see WIRE_RUN_RESULTS */
     bool oldest;         /* see WIRE_RUN_OLDEST */
     bool remove;
     bool trigger;  /* dispatch only, at most once: never sent again */

@@ -132,7 +132,8 @@ void run__write_as(struct sluice_client *client, const struct sluice_call *call,
 static void write_to(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
                      uint32_t shard, sluice_done done, void *arg)
 {
-    const struct wire_run fields = {.generation = write->generation, .origin = write->origin};
+    const struct wire_run fields = {
+        .flags = write->results << WIRE_RUN_RESULTS_SHIFT, .generation = write->generation, .origin = write->origin};
     const struct run_head head = run_head__make(fields, write->map_stamp, write->oldest, write->link);
     union {
         struct wire_run run;

@@ -249,7 +249,8 @@ static struct wire_run *header_make(const struct run_commit *commit, bool with_f
     size_t outbox_size = outbox_write(writes, count, &commit->earlier, NULL);
     const size_t checks = refusals_is_request(commit) ? 0 : commit->state_count;
     const struct wire_run fields = {.outbox_size = (uint32_t)outbox_size,
-                                    .flags = WIRE_RUN_COMMITS | (commit->covers ? WIRE_RUN_COVERS : 0),
+                                    .flags = WIRE_RUN_COMMITS | (commit->covers ? WIRE_RUN_COVERS : 0) |
+                                             (with_first ? commit->writes[0].results << WIRE_RUN_RESULTS_SHIFT : 0),
                                     .check_count = (uint32_t)checks,
                                     .feed = commit->feed.id,
                                     .generation = commit->feed.generation,

@@ -127,6 +127,17 @@ static enum lambda__commit_kind commit_kind_of(const struct lambda__event *event
                                                                                                 : LAMBDA__FIRST_COMMITS;
 }
 
+/* The writes of a replay or a batch with one commit need not be all of their event's, or only those. */
+static uint32_t count_results(const struct lambda__event *event)
+{
+    uint32_t count = 0;
+    if (event->resends || event->batch_end != 0 || atomic_load(&lambda__delivery(event)->level) < RUN_REVISIONS_LEVEL)
+        return 0;
+    for (const struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next)
+        count += effect->purpose == LAMBDA__EFFECT && !effect->trigger && (effect->if_version & RUN_RETRACTS) == 0;
+    return count;
+}
+
 void lambda__result_identify(struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
@@ -151,6 +162,7 @@ void lambda__result_identify(struct lambda__event *event)
             effect->object_time = (effect->own != NULL ? &effect->own->origin : &event->origin)->object_time;
         }
     }
+    outbox->results = count_results(event);
     outbox->commit_kind = commit_kind_of(event);
     outbox->commit = outbox->commit_kind == LAMBDA__NO_COMMIT ? LAMBDA__DONE : LAMBDA__UNSENT;
     /* It differs between the results of an event, and almost surely between generations. */
@@ -233,6 +245,7 @@ void lambda__write_fill(const struct lambda__event *event, struct lambda__effect
         .trace = effect->purpose == LAMBDA__EFFECT ? outbox->trace : NULL,
         .evidence = effect->purpose == LAMBDA__EFFECT && !effect->trigger ? outbox->evidence : NULL,
         .map_stamp = outbox->map_stamp,
+        .results = outbox->results,
         .remove = effect->remove,
         .trigger = effect->trigger,
         .internal = effect->purpose != LAMBDA__EFFECT,

@@ -198,7 +198,7 @@ static void report_refusal(struct lambda__event *event, struct lambda__effect *e
     slot->statistics.refused++;
     if (!kept && !effect->remove && effect->flags == WIRE_OBJECT_TIME && effect->if_version > RUN_REVISES_NOTHING &&
         lambda__event_revises(event)) /* the key is deleted or full, so the earlier result stays */
-        lambda__count(slot, "outdated_runs", 1);
+        lambda__delivery(event)->actions->needs_watermarks |= !atomic_exchange(&slot->outputs.is_outdated, true);
     lambda__say(slot, "%s %s, an effect of %s, was refused%s: %s", lambda__effect_verb(effect), effect->key,
                 lambda__event_label(event).text, kept ? " and is parked" : "", lambda__refusal_reason(event, effect));
 }

@@ -101,6 +101,7 @@ struct lambda__outbox {
     enum lambda__progress commit;
     bool counted;                    /* among its line's walk.outboxes */
     uint32_t run;                    /* as in struct run_link */
+    uint32_t results;                /* as in struct lambda_write */
     enum sluice_status failure;      /* of a request since its line was last rewound */
     struct lambda__request *request; /* of its commit */
     uint64_t covered;                /* as in struct run_commit */

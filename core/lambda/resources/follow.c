@@ -9,6 +9,8 @@
 #include "core/lambda/effects/effects__.h"
 #include "core/lambda/resources/pinned__.h"
 #include "core/lambda/resources/resources__.h"
+#include "core/lambda/results/earlier__.h"
+#include "core/lambda/run/evidence__.h"
 #include "core/lambda/run/run__.h"
 #include "protocol/lambda/parked.h"
 
@@ -159,11 +161,19 @@ static int ask(struct resource__request *request)
     return 0;
 }
 
-/* NOT_FOUND: the cut decides. */
+static const struct earlier *repeated_by(const struct sluice_context *context)
+{
+    return context->evidence != NULL ? context->evidence->repeated : NULL;
+}
+
+/* NOT_FOUND: the cut decides. It blocks for a repeat, which keeps the models of the run that it replaces. */
 static enum sluice_status take_pin(struct resource__request *request)
 {
+    const struct earlier *repeated = repeated_by(request->context);
     struct lambda_pin pin;
-    enum sluice_status status = lambda__pin_find(request->context->run->event, request->key, &pin);
+    enum sluice_status status = repeated != NULL ? earlier__model(repeated, request->key, &pin) : SLUICE_NOT_FOUND;
+    if (status == SLUICE_NOT_FOUND)
+        status = lambda__pin_find(request->context->run->event, request->key, &pin);
     if (status == SLUICE_OK)
         request->span = (struct resource_span){.version = pin.version, .time = pin.time, .size = pin.size};
     return status;
@@ -172,10 +182,11 @@ static enum sluice_status take_pin(struct resource__request *request)
 int resource__version(struct resource__request *request)
 {
     enum sluice_status pinned = take_pin(request);
-    if (pinned == SLUICE_MEMORY)
-        return resource__fail(request->context, SLUICE_LAMBDA_MEMORY, "resource %s: out of memory", request->key);
     if (pinned == SLUICE_OK)
         return 0;
+    if (pinned != SLUICE_NOT_FOUND)
+        return resource__fail(request->context, lambda__code_of(pinned), "resource %s: %s", request->key,
+                              sluice_status_text(pinned));
     struct resource__followed *followed = followed_of(request->context->lambda->slot);
     if (followed != NULL && pthread_mutex_lock(&followed->lock) == 0 && recall(followed, request))
         return 0;
@@ -187,6 +198,8 @@ int resource__version(struct resource__request *request)
 
 bool resource__version_known(struct resource__request *request)
 {
+    if (repeated_by(request->context) != NULL)
+        return false;
     enum sluice_status pinned = take_pin(request);
     if (pinned != SLUICE_NOT_FOUND)
         return pinned == SLUICE_OK;

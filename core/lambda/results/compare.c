@@ -65,7 +65,7 @@ static bool is_unchanged(struct sluice_context *context, const struct lambda__ef
                          const struct earlier_result *result)
 {
     const struct lambda_env *env = &context->host->options.env;
-    const struct lambda_call call = {.lambda = context->call.lambda, .deadline_ns = context->call.deadline_ns};
+    const struct lambda_call call = earlier__call(context);
     struct lambda_object stored = {};
     if (effect->value_size != result->size || !has_same_type(effect, result) || !lambda__env_enter(context->host))
         return false;

@@ -3,9 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/lambda/effects/effects__.h"
 #include "core/lambda/results/earlier__.h"
-#include "core/lambda/run/permit__.h"
 #include "core/lambda/timers/timed__.h"
 #include "protocol/event_time/corrections.h"
 #include "protocol/lambda/author.h"
@@ -24,9 +22,10 @@ static void page_free(struct versions_page *self)
     bytes_free(&self->items);
 }
 
-static struct lambda_call call_of(const struct sluice_context *context)
+struct lambda_call earlier__call(const struct sluice_context *context)
 {
-    return (struct lambda_call){.lambda = context->call.lambda, .deadline_ns = context->call.deadline_ns};
+    return (struct lambda_call){.lambda = context->call.lambda,
+                                .deadline_ns = clock_monotonic_ns() + lambda__deadline_ns(context->lambda)};
 }
 
 /* Stops when it has at least `limit` versions. */
@@ -34,7 +33,7 @@ static enum sluice_status read_up_to(const struct earlier *self, const char *key
                                      size_t limit, struct versions_page *out)
 {
     struct lambda_host *host = self->context->host;
-    const struct lambda_call call = call_of(self->context);
+    const struct lambda_call call = earlier__call(self->context);
     enum sluice_status status = SLUICE_OK;
     struct authored each;
     if (!lambda__env_enter(host))
@@ -224,7 +223,7 @@ static enum sluice_status add_result(struct earlier *self, const char *key, cons
         .event_time = record->object_time,
         .size = record->value_size,
         .is_delete = is_delete(version),
-        .is_sole = (version->author->flags & WIRE_AUTHOR_SOLE) != 0};
+        .siblings = version->author->results};
     if (result->key == nullptr || result->type == nullptr)
         return SLUICE_MEMORY;
     *link = result;
@@ -284,20 +283,28 @@ enum sluice_status earlier__search(struct earlier *self, const char *key, uint64
     return search(self, key, time, time, out);
 }
 
-enum sluice_status earlier__is_retained(const struct earlier *self, const char *key, uint64_t time, bool *out)
+/* `out` gets only the numbers. */
+static enum sluice_status read_head(const struct earlier *self, const char *key, uint64_t at, uint64_t version,
+                                    struct lambda_object *out)
 {
     struct lambda_host *host = self->context->host;
     const struct lambda_env *env = &host->options.env;
-    struct lambda_call call = call_of(self->context);
-    struct lambda_object found = {};
-    call.at = time;
+    struct lambda_call call = earlier__call(self->context);
+    call.at = at;
     call.without_value = true;
+    *out = (struct lambda_object){};
     if (!lambda__env_enter(host))
         return SLUICE_CLOSED;
-    const enum sluice_status status = env->get(env->arg, &call, key, strlen(key), 0, &found);
-    if (found.owner != nullptr)
-        env->release(env->arg, found.owner);
+    const enum sluice_status status = env->get(env->arg, &call, key, strlen(key), version, out);
+    if (out->owner != nullptr)
+        env->release(env->arg, out->owner);
     lambda__env_leave(host);
+    return status;
+}
+
+enum sluice_status earlier__is_retained(const struct earlier *self, const char *key, uint64_t time, bool *out)
+{
+    const enum sluice_status status = read_head(self, key, time, 0, &(struct lambda_object){});
     *out = status != SLUICE_GONE && status != SLUICE_EPOCH_LOST;
     return !*out || status == SLUICE_NOT_FOUND || status == SLUICE_TRIGGER_POOL ? SLUICE_OK : status;
 }
@@ -323,7 +330,6 @@ static enum sluice_status list_candidates(const struct earlier *self, const char
                                           struct candidates *out)
 {
     struct lambda_host *host = self->context->host;
-    const struct lambda_call call = call_of(self->context);
     const struct lambda_query query = {.kind = LAMBDA_QUERY_AT,
                                        .key = prefix,
                                        .prefix = true,
@@ -334,9 +340,10 @@ static enum sluice_status list_candidates(const struct earlier *self, const char
     enum sluice_status status;
     if (!lambda__env_enter(host))
         return SLUICE_CLOSED;
-    do
+    do {
+        const struct lambda_call call = earlier__call(self->context);
         status = host->options.env.query(host->options.env.arg, &call, &query, &position, add_candidate, out);
-    while (status == SLUICE_OK && position.cursor[0] != '\0');
+    } while (status == SLUICE_OK && position.cursor[0] != '\0');
     lambda__env_leave(host);
     return status == SLUICE_TRIGGER_POOL ? SLUICE_OK : status != SLUICE_OK ? status : out->status;
 }
@@ -374,28 +381,26 @@ enum sluice_status earlier__search_outputs(struct earlier *self)
     return status;
 }
 
-/* --- Taking them back --- */
-
-/* The retractions precede the run's own writes, one of which may delete the key. */
-enum sluice_status earlier__retract_rest(const struct earlier *self)
+/* What a sandbox's request reads is freed after it, so this keeps no results. */
+enum sluice_status earlier__model(const struct earlier *self, const char *key, struct lambda_pin *out)
 {
-    struct sluice_context *context = self->context;
-    struct lambda__outbox *outbox = &context->outbox;
-    struct lambda__effect *own = outbox->first, *own_last = outbox->last;
-    int result = 0;
-    outbox->first = outbox->last = nullptr;
-    for (const struct earlier_result *each = self->results; result == 0 && each != nullptr; each = each->next) {
-        const struct lambda__effect retraction = {.key = each->key,
-                                                  .content_type = "",
-                                                  .flags = WIRE_OBJECT_TIME,
-                                                  .object_time = each->event_time,
-                                                  .if_version = RUN_RETRACTS | each->time};
-        if (!each->is_taken && permissions_allow(context->permissions, PERMISSION_WRITE, each->key, strlen(each->key)))
-            result = lambda__effect_add(context, &retraction, nullptr);
-    }
-    *(outbox->last != nullptr ? &outbox->last->next : &outbox->first) = own;
-    outbox->last = own != nullptr ? own_last : outbox->last;
-    return result == 0 ? SLUICE_OK : result == SLUICE_LAMBDA_MEMORY ? SLUICE_MEMORY : SLUICE_TOO_LARGE;
+    struct earlier own = *self;
+    struct evidence_reader reader;
+    struct evidence_head head;
+    struct evidence_item item;
+    struct lambda_object model;
+    enum sluice_status status = earlier__search_outputs(&own);
+    if (status != SLUICE_OK || own.results == nullptr || own.results->evidence == nullptr ||
+        !evidence_open(&reader, own.results->evidence, &head))
+        return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
+    do
+        if (evidence_next(&reader, &item) != 1)
+            return SLUICE_NOT_FOUND;
+    while (item.kind != EVIDENCE_MODEL || !equals(item.key, item.key_size, key));
+    status = read_head(self, key, 0, item.version, &model);
+    *out = (struct lambda_pin){.version = model.version, .time = model.time, .size = model.value_size};
+    const bool is_gone = status == SLUICE_GONE || (status == SLUICE_OK && evidence_check(model.time) != item.check);
+    return is_gone ? SLUICE_NOT_FOUND : status;
 }
 
 bool earlier__passed(struct sluice_context *context, enum sluice_status status)

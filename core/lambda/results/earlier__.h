@@ -4,6 +4,7 @@
 #define LAMBDA_EARLIER_INTERNAL_H
 
 #include "core/lambda/run/run__.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
 
 /* Where an event is in the store. */
 struct earlier_event {
@@ -19,8 +20,8 @@ struct earlier_result {
     const char *type;        /* as stored */
     size_t type_size;
     uint64_t version, time, event_time, size;
+    uint32_t siblings; /* the results of its run, with itself; 0: unknown */
     bool is_delete;
-    bool is_sole;  /* its run has written nothing else */
     bool is_taken; /* the caller's: a new result takes its place */
 };
 
@@ -45,6 +46,8 @@ struct earlier_fate {
     bool is_withdrawn;  /* by a client */
 };
 
+/* For one request. A search grows with the lambda's outputs, so each request gets the time that a run has. */
+struct lambda_call earlier__call(const struct sluice_context *context);
 /* Fills `events` for a version of the key. It stays empty if retention has removed that. */
 [[nodiscard]] enum sluice_status earlier__trace(struct earlier *self, uint64_t version);
 /* Fills `events` with the first AUTHORS_PAGE versions of the key in that span. */
@@ -57,7 +60,9 @@ struct earlier_fate {
                                                       bool *out);
 /* Adds those from `from` to `to`, at any key below the lambda's outputs. */
 [[nodiscard]] enum sluice_status earlier__search_outputs(struct earlier *self);
-/* Gives the run a retraction for each result that is not taken. */
+/* The version of a resource that the run of those results has used. NOT_FOUND: that is unknown, or gone. */
+[[nodiscard]] enum sluice_status earlier__model(const struct earlier *self, const char *key, struct lambda_pin *out);
+/* retractions.c: gives the run a retraction for each result that is not taken. */
 [[nodiscard]] enum sluice_status earlier__retract_rest(const struct earlier *self);
 /* False: the status is an error, which context->error now has. */
 bool earlier__passed(struct sluice_context *context, enum sluice_status status);

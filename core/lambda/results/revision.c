@@ -113,6 +113,8 @@ bool revision__begin(struct revision *self, struct sluice_context *context, cons
         self->kind = REVISION_NONE;
         self->skips = true;
     }
+    const bool may_have_pinned = context->lambda->from_ns != 0 || context->lambda->background.started_ns != 0;
+    context->evidence->repeated = self->kind == REVISION_REPEAT && may_have_pinned ? earlier : nullptr;
     return true;
 }
 
@@ -302,13 +304,15 @@ static enum sluice_status revise(struct revision *self)
     if (status != SLUICE_OK || self->kind == REVISION_AGAIN ||
         (self->kind == REVISION_CORRECTION && !takes_place(earlier)))
         return status;
-    if (earlier->results == nullptr || !earlier->results->is_sole)
+    if (earlier->results == nullptr || earlier->results->siblings != earlier->result_count)
         status = earlier__search_outputs(earlier);
     if (status != SLUICE_OK)
         return status;
     keep_deletes(earlier);
-    if (self->kind == REVISION_CORRECTION && depends_on_order(self))
-        return SLUICE_OK; /* a corrected reading is a new event for state */
+    if (self->kind == REVISION_CORRECTION && depends_on_order(self)) { /* it is a new event for state, which has both */
+        lambda__count(context->lambda->slot, "outdated_runs", 1);
+        return SLUICE_OK;
+    }
     bool is_known = true;
     if (self->kind != REVISION_CORRECTION && (status = knows_results(earlier, &is_known)) != SLUICE_OK)
         return status;
@@ -324,7 +328,8 @@ static enum sluice_status revise(struct revision *self)
             drop_writes(&context->outbox, is_any);
             return SLUICE_OK;
         }
-        if (!compare__evidence(evidence, context->outbox.evidence, true)) { /* a backfill had pinned another */
+        if (!compare__evidence(evidence, context->outbox.evidence,
+                               true)) { /* its model is gone, or a replay had pinned it */
             leave_outdated(context);
             return SLUICE_OK;
         }
@@ -349,7 +354,6 @@ bool revision__finish(struct revision *self)
             return true;
         }
     }
-    context->call.deadline_ns = clock_monotonic_ns() + lambda__deadline_ns(context->lambda);
     const enum sluice_status status = context->batch != nullptr ? match_batch(self, context->batch) : revise(self);
     drop_writes(&context->outbox, is_overruled);
     return earlier__passed(context, status);

@@ -23,6 +23,7 @@ void lambda__evidence_reset(struct sluice_context *context)
     self->count = self->keys_size = self->omitted = 0;
     self->open = self->lacks_model = false;
     self->models = NULL;
+    self->repeated = NULL;
     self->replayed.number = 0;
 }
 

@@ -20,6 +20,7 @@ struct lambda__evidence {
     struct lambda__replayed {
         uint64_t shard, epoch, number; /* 0: the run is no replay, or its event's place is unknown */
     } replayed;
+    const struct earlier *repeated;    /* how to find the results of the run that this one repeats; NULL: it is none */
     struct lambda__used_model *models; /* of a batch, in the context's arena */
     bool lacks_model;                  /* for want of memory */
     char keys[4 * EVIDENCE_BYTES_MAX];

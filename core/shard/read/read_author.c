@@ -87,6 +87,7 @@ static enum sluice_status append(struct replica *self, const struct logged *logg
     const struct wire_run *run = wire_run_of(logged->command);
     const uint8_t *evidence = run != NULL && wanted.with_evidence ? wire_run_evidence(run) : NULL;
     struct wire_author author = author_of(logged->command, logged->view.operation, &place);
+    author.results = run != NULL && wanted.with_copies ? (run->flags & WIRE_RUN_RESULTS) >> WIRE_RUN_RESULTS_SHIFT : 0;
     author.flags |= author_flags | (evidence != NULL ? WIRE_AUTHOR_EVIDENCE : 0);
     enum sluice_status status = run == NULL && wanted.with_copies ? mark_copy(self, version, &author) : SLUICE_OK;
     if (status == SLUICE_OK)
@@ -105,13 +106,6 @@ struct page {
     enum sluice_status status;
 };
 
-/* A run's commit is its first write, and has the others as its outbox. */
-static bool is_sole_write(const struct wire_command *command)
-{
-    const struct wire_run *run = wire_run_of(command);
-    return run != NULL && (run->flags & WIRE_RUN_COMMITS) != 0 && run->outbox_size == 0;
-}
-
 static bool add_to_page(void *arg, const struct version *version)
 {
     struct page *self = arg;
@@ -122,11 +116,9 @@ static bool add_to_page(void *arg, const struct version *version)
         self->status =
             logged__read(self->replica->versions, version->revision, version->operation, &logged, self->damaged);
     if (self->status == SLUICE_OK) {
-        const uint32_t flags =
-            (hidden ? WIRE_AUTHOR_HIDDEN : 0) | (is_sole_write(logged.command) ? WIRE_AUTHOR_SOLE : 0);
         self->status =
             append(self->replica, &logged, version, (struct query_author){.with_evidence = true, .with_copies = true},
-                   flags, self->flags, self->out);
+                   hidden ? WIRE_AUTHOR_HIDDEN : 0, self->flags, self->out);
         self->count++;
     } else if (self->status == SLUICE_GONE) {
         self->status = SLUICE_OK;

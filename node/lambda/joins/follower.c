@@ -208,11 +208,25 @@ static void follow(struct follower *self, uint64_t *position)
     changes_free(&round.changes);
 }
 
+/* A lambda that only counts what it misses has seen the changes up to its last backfill, and would count them again. */
+static bool pass_backfill(struct follower *self, uint64_t *position)
+{
+    const struct map_lambda *lambda = self->lambda;
+    const uint64_t began_ns =
+        MAX(map_background_last(&lambda->background)->started_ns, lambda->from_ns != 0 ? lambda->registered_ns : 0);
+    bool has_state = false;
+    if (began_ns > *position && !follower__has_state(self, &has_state))
+        return false;
+    *position = has_state || !stages_follows(lambda) ? MAX(*position, began_ns) : *position;
+    return true;
+}
+
 void follower__run(struct follower *self)
 {
     json_auto_t *keys = joins_followed(self->map, self->lambda);
     uint64_t position;
-    if (keys == nullptr || !joins_read(self->lambda->joins, &self->joins) || !follower__read_position(self, &position))
+    if (keys == nullptr || !joins_read(self->lambda->joins, &self->joins) ||
+        !follower__read_position(self, &position) || !pass_backfill(self, &position))
         return;
     self->joins.keys = keys;
     do

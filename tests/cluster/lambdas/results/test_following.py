@@ -3,7 +3,7 @@
 import time
 
 import pytest
-from delivery_kit import pool, wait_status
+from delivery_kit import pool
 from harness import Cluster
 from results_kit import PAST, SECOND, Site
 
@@ -213,7 +213,7 @@ def weigh(tag, context):
 
 
 @pytest.mark.deep
-def test_a_repeat_does_not_undo_a_pinned_model(site):
+def test_a_repeat_keeps_a_pinned_model_also_after_a_later_backfill(site):
     source = 'factor = resource("SITE/model")(lambda load: int(bytes(load.value)))\n' + WEIGH.replace("decode()", "decode() * factor.get(context)")
     site.client.put(f"{site.name}/model", b"1")
     site.install("weigh", source)
@@ -223,9 +223,10 @@ def test_a_repeat_does_not_undo_a_pinned_model(site):
     site.client.put(f"{site.name}/model", b"2")
     site.cluster.cli("lambda", "set", f"{site.name}-weigh", "--from", "0", "--to", "now", "--pin", f"{site.name}/model")
     site.expect("weights", {5: 20})
+    site.client.put(f"{site.name}/model", b"3")
+    site.cluster.cli("lambda", "set", f"{site.name}-weigh", "--from", "now")
     site.load("scale", {3: 15})
-    wait_status(site.cluster, f"{site.name}-weigh", lambda now: now["counters"].get("outdated_runs") or site.value("weights") != 20)
-    assert site.value("weights") in (20, 30)
+    site.expect("weights", {5: 30})
 
 
 SWITCH = """
@@ -262,3 +263,16 @@ def test_a_join_follows_for_events_whose_clock_is_ahead(site):
     weighed(site, {0: 10}, (ahead,))
     site.load("scale", {ahead - 1: 20})
     site.expect("weights", {ahead: 20})
+
+
+def test_one_of_several_results_is_retracted_and_comes_back(site):
+    site.install("split", """
+@on_prefix("SITE/raw")
+def split(reading, context):
+    for part in range(reading.decode()):
+        context.put(f"SITE/parts/{part}", reading.decode())
+""")
+    for parts in 3, 2, 1, 3:
+        site.load("raw", {1: parts}, replace=True)
+        for part in range(3):
+            site.expect(f"parts/{part}", {1: parts} if part < parts else {})

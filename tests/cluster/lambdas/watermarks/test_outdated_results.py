@@ -1,5 +1,6 @@
 """A lambda that cannot follow its inputs counts that, and doctor names it until its next backfill."""
 
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -54,6 +55,8 @@ def test_a_join_that_missed_a_first_result_stays_named_through_an_upload_and_a_r
     await_outdated(store, join)
     replace(store, join)
     assert farm.pair(2)["weight"] == 2
+    time.sleep(1)  # Its follower has started again by then.
+    assert "results_outdated" not in lambda_status(store, join)
 
 
 @pytest.mark.long
@@ -171,6 +174,13 @@ def test_a_changed_reading(store: Cluster, tmp_path: Path, change: str) -> None:
 
 
 READERS = {
+    "state": """
+@on_key(f"{name}/weights/scale")
+def pair(event, context):
+    total = int(bytes(context.state.get("total") or b"0")) + int(bytes(event.value))
+    context.state.put("total", str(total).encode())
+    context.put(f"{name}/pairs/1", {"weight": total})
+""",
     "window": """
 @on_window(f"{name}/cams/gate", size=0.1)
 def pair(window, context):
@@ -191,7 +201,7 @@ def pair(events, context):
 def test_other_readers_of_a_corrected_reading(store: Cluster, tmp_path: Path, reader: str) -> None:
     farm = Farm(store, tmp_path, weights=SHORT, cams=SHORT)
     farm.stage("see", "cams/gate", "seen/gate", gated=False)
-    source = f"from sluice_lambda import on_all, on_window\nname = {farm.name!r}\n{READERS[reader]}"
+    source = f"from sluice_lambda import on_all, on_key, on_window\nname = {farm.name!r}\n{READERS[reader]}"
     name = farm.install("pairs", source, {}, wait_for=f"{farm.name}/weights/")
     at = farm.cow(1, scale="weights/scale")
     assert farm.pair(1)["weight"] == 1
