@@ -79,10 +79,28 @@ static enum sluice_status give(struct image__message *out, struct buf *bytes)
     return bytes != NULL ? SLUICE_OK : SLUICE_MEMORY;
 }
 
+/* NULL: it stays plain. So does the head, because the reactor completes it. */
+static struct buf *compress(const uint8_t *plain, size_t size)
+{
+    constexpr size_t head = sizeof(struct peer_snapshot);
+    struct buf *packed = size > IMAGE_FRAME_BYTES_MAX ? NULL : buf_create((uint32_t)size);
+    if (packed == NULL)
+        return NULL;
+    const size_t rest = ZSTD_compress(packed->data + head, size - head, plain + head, size - head, COMPRESSION_LEVEL);
+    memcpy(packed->data, plain, head);
+    struct buf *message = ZSTD_isError(rest) ? NULL : buf_dup(packed->data, (uint32_t)(head + rest));
+    buf_unref(packed);
+    return message;
+}
+
+/* For pages of the survivors and of the state, which each incremental image repeats. */
 static enum sluice_status give_bytes(struct image__message *out, enum sluice_status status, struct bytes *bytes)
 {
-    if (status == SLUICE_OK)
-        status = give(out, buf_dup(bytes->data, (uint32_t)bytes->size));
+    if (status == SLUICE_OK) {
+        struct buf *packed = compress(bytes->data, bytes->size);
+        out->part.compressed = packed != NULL;
+        status = give(out, packed != NULL ? packed : buf_dup(bytes->data, (uint32_t)bytes->size));
+    }
     bytes_free(bytes);
     return status;
 }
@@ -167,28 +185,17 @@ static enum sluice_status give_records(struct image__source *self, struct image_
     return status;
 }
 
-/* Small values are mostly headers, which shrink to an eighth. Large values are often compressed already. The head
- * stays plain, because the reactor completes it. */
+/* Small values are mostly headers, which shrink to an eighth. Large values are often compressed already. */
 static void compress_message(struct export_run *run)
 {
-    constexpr size_t head = sizeof(struct peer_snapshot);
     const size_t values = MAX(run->count, run->made.size / sizeof(struct export_made));
     struct buf *plain = run->message;
-    if (plain->size > IMAGE_FRAME_BYTES_MAX || run->bytes >= values * SMALL_VALUE_BYTES)
-        return;
-    struct buf *packed = buf_create(plain->size);
-    if (packed == NULL)
-        return;
-    const size_t size = ZSTD_compress(packed->data + head, plain->size - head, plain->data + head, plain->size - head,
-                                      COMPRESSION_LEVEL);
-    memcpy(packed->data, plain->data, head);
-    struct buf *message = ZSTD_isError(size) ? NULL : buf_dup(packed->data, (uint32_t)(head + size));
+    struct buf *message = run->bytes < values * SMALL_VALUE_BYTES ? compress(plain->data, plain->size) : NULL;
     run->compressed = message != NULL;
     if (run->compressed) {
         run->message = message;
         buf_unref(plain);
     }
-    buf_unref(packed);
 }
 
 /* The thread that has allocated the entries frees them, while they are in its cache. A lost one must still be named. */
