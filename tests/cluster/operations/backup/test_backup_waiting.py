@@ -556,7 +556,7 @@ def test_a_background_backfill_continues_with_its_pins(source, target, tmp_path)
     assert "lacks" not in source.cli("backup", tmp_path / "b").stderr
     broken.unlink()
     restore_waiting(target, source, tmp_path / "b", 4)
-    await_handled(target, "copy", 4)
+    target.wait_for(lambda: values(target, "out/a")[2:] and values(target, "out/b")[1:] and values(target, "out/c")[1:], 60, "the backfill stops")
     assert values(target, "out/a") == ["1m", "2m", "3m"]
     assert [target.client.get(key).body for key in ("out/a", "out/b", "out/c")] == [b"3m", b"4m", b"2m"]
     assert target.client.get("out/b", "?version=2").body == b"2m"
