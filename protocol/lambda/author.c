@@ -18,6 +18,8 @@ struct wire_author author_of(const struct wire_command *command, const struct wi
         author.flags |= WIRE_AUTHOR_UNTIMED;
     if (operation->kind == WIRE_PATCH)
         author.flags |= WIRE_AUTHOR_PATCH;
+    author.flags |= ((operation->flags & WIRE_IF_VERSION) != 0 ? WIRE_AUTHOR_IF_VERSION : 0) |
+                    ((operation->flags & WIRE_IF_ABSENT) != 0 ? WIRE_AUTHOR_IF_ABSENT : 0);
     return author;
 }
 

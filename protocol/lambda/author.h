@@ -19,7 +19,9 @@
 #define WIRE_AUTHOR_EVIDENCE   32U /* the run's evidence follows the wire_author */
 #define WIRE_AUTHOR_PATCH      64U
 #define WIRE_AUTHOR_COPY       128U /* a restatement or reinstatement; `sequence` is its original's number, or 0 if gone */
-#define WIRE_AUTHOR_WITHDRAWAL 256U /* or the tombstone that ends one */
+#define WIRE_AUTHOR_WITHDRAWAL 256U  /* or the tombstone that ends one */
+#define WIRE_AUTHOR_IF_VERSION 1024U /* the write had that condition ... */
+#define WIRE_AUTHOR_IF_ABSENT  2048U /* ... or this one */
 /* Only for a query_authors. */
 #define WIRE_AUTHOR_HIDDEN 512U /* a correction has superseded it, or it is no reading */
 

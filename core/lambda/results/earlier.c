@@ -86,7 +86,8 @@ static enum sluice_status add_event(struct earlier *self, const struct authored 
                                         .number = run_event(record->revision, record->operation),
                                         .origin = version->author->origin.id,
                                         .version = record->version,
-                                        .event_time = record->object_time};
+                                        .event_time = record->object_time,
+                                        .is_restored = (record->flags & WIRE_RECORD_RESTORED) != 0};
     return bytes_append(&self->events, &event, sizeof(event));
 }
 

@@ -10,7 +10,8 @@
 struct earlier_event {
     uint64_t shard, epoch, number;
     uint64_t origin;              /* the ID of its origin */
-    uint64_t version, event_time; /* 0 unless they were read from the store */
+    uint64_t version, event_time; /* these and the next are 0 unless they were read from the store */
+    bool is_restored;
 };
 
 struct earlier_result {

@@ -109,7 +109,9 @@ bool revision__begin(struct revision *self, struct sluice_context *context, cons
         const struct earlier_event *first = (const void *)earlier->events.data;
         context->evidence->replayed = (struct lambda__replayed){first->shard, first->epoch, first->number};
     }
-    if (self->kind == REVISION_REPEAT && (earlier->is_superseded || earlier->events.size == 0)) {
+    const bool is_reading = timer == nullptr && !self->skips && self->kind != REVISION_REINSTATED;
+    if ((is_reading && event->replays && earlier->is_superseded) ||
+        (self->kind == REVISION_REPEAT && earlier->events.size == 0)) {
         self->kind = REVISION_NONE;
         self->skips = true;
     }
@@ -241,19 +243,30 @@ static bool is_overruled(const struct lambda__effect *effect)
     return compare__is_plain_put(effect) && effect->if_version == OVERRULED;
 }
 
+static bool is_recomputed(const struct sluice_context *context)
+{
+    return (run_origin_marks(&context->run->event->origin) & RUN_ORIGIN_RECOMPUTES) != 0;
+}
+
 /* Gives the puts for one event of a batch, or with 0 all puts, their targets. What has taken the place of an earlier
  * result stays, and only a user's backfill or a new reading brings back a result that was withdrawn. */
 static enum sluice_status match(struct revision *self, uint32_t member)
 {
     struct earlier *earlier = &self->earlier;
+    const bool recomputes = is_recomputed(earlier->context);
     for (struct lambda__effect *effect = earlier->context->outbox.first; effect != nullptr; effect = effect->next) {
-        if (!compare__is_plain_put(effect) || (member != 0 && effect->member != member))
+        const bool creates = recomputes && !effect->remove && !effect->was_read && effect->codec == 0 &&
+                             effect->flags == (WIRE_OBJECT_TIME | WIRE_IF_ABSENT);
+        if ((!compare__is_plain_put(effect) && !creates) || (member != 0 && effect->member != member))
             continue;
         struct earlier_fate fate;
         const enum sluice_status status = earlier__search(earlier, effect->key, effect->object_time, &fate);
         if (status != SLUICE_OK)
             return status;
         struct earlier_result *target = untaken_at(earlier, effect);
+        if (creates && target == nullptr)
+            continue;
+        effect->flags = WIRE_OBJECT_TIME; /* its own earlier result does not count against its condition */
         const bool stays_away = self->kind != REVISION_CORRECTION &&
                                 (fate.is_replaced || (fate.is_withdrawn && self->kind != REVISION_AGAIN));
         effect->if_version = target != nullptr     ? target->time
@@ -301,14 +314,19 @@ static enum sluice_status revise(struct revision *self)
     struct earlier *earlier = &self->earlier;
     struct sluice_context *context = earlier->context;
     enum sluice_status status = match(self, 0);
-    if (status != SLUICE_OK || self->kind == REVISION_AGAIN ||
+    const bool has_missed_sweep = context->run->event->replays && is_recomputed(context);
+    const bool may_be_several =
+        self->kind == REVISION_CORRECTION && earlier->events.size > 2 * sizeof(struct earlier_event);
+    if (status != SLUICE_OK || (self->kind == REVISION_AGAIN && !has_missed_sweep) ||
         (self->kind == REVISION_CORRECTION && !takes_place(earlier)))
         return status;
-    if (earlier->results == nullptr || earlier->results->siblings != earlier->result_count)
+    if (earlier->results == nullptr || earlier->results->siblings != earlier->result_count || may_be_several)
         status = earlier__search_outputs(earlier);
     if (status != SLUICE_OK)
         return status;
     keep_deletes(earlier);
+    if (has_missed_sweep)
+        return earlier__retract_rest(earlier);
     if (self->kind == REVISION_CORRECTION && depends_on_order(self)) { /* it is a new event for state, which has both */
         lambda__count(context->lambda->slot, "outdated_runs", 1);
         return SLUICE_OK;

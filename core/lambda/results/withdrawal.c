@@ -131,10 +131,15 @@ static enum sluice_status find_results(struct page *self)
 static enum sluice_status take_back(struct page *self)
 {
     const enum sluice_status status = find_results(self);
-    if (status != SLUICE_OK || !compare__built_on_order(&self->earlier))
-        return status != SLUICE_OK ? status : earlier__retract_rest(&self->earlier);
-    lambda__count(self->earlier.context->lambda->slot, "outdated_runs", 1);
-    return SLUICE_OK;
+    if (status != SLUICE_OK)
+        return status;
+    const bool stay = compare__built_on_order(&self->earlier);
+    bool are_unknown = false; /* the results in a copy of versions do not name their events */
+    for (size_t i = 0; i < self->count; i++)
+        are_unknown |= listed_at(self, i)->is_restored && listed_at(self, i)->version < self->withdrawal;
+    if (stay || are_unknown)
+        lambda__count(self->earlier.context->lambda->slot, "outdated_runs", 1);
+    return stay ? SLUICE_OK : earlier__retract_rest(&self->earlier);
 }
 
 static enum sluice_status request_rest(const struct page *self, json_t *record, uint64_t to)

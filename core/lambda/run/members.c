@@ -3,6 +3,9 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/lambda/commit/commit__.h"
+#include "protocol/event_time/corrections.h"
+
 static const struct sluice_event *event_at(const struct sluice_context *context, uint32_t index)
 {
     return context->event_count > 0 ? context->events[index] : context->event;
@@ -47,18 +50,35 @@ void lambda__member_select(struct sluice_context *context, uint32_t member)
         move_cut(context, &context->batch->members[index]);
 }
 
-/* A delete must also hide a value whose time is later than the event's, as one that a client has written. 0: that is
- * unknown, so the delete gets its commit timestamp. */
+/* The time of the write to the key that is ahead in the event's line; 0: there is none. */
+static uint64_t time_ahead(const struct sluice_context *context, const char *key)
+{
+    const struct lambda__outbox *outbox = NULL;
+    pthread_mutex_lock(&context->host->lock);
+    const struct lambda__effect *write = context->run->timing == LAMBDA__ABANDONED || context->feed->guest != NULL
+                                             ? NULL
+                                             : lambda__write_ahead(context->run->event, key, &outbox);
+    const uint64_t time = write != NULL && !write->remove ? write->object_time : 0;
+    pthread_mutex_unlock(&context->host->lock);
+    return time;
+}
+
+/* A delete must also hide a value whose time is later than the event's, as one that a client has written. An old event
+ * deletes no newer result, so only the value at its cut counts. 0: unknown; the delete gets its commit timestamp. */
 static uint64_t time_of_delete(struct sluice_context *context, const struct lambda__effect *effect, uint64_t time)
 {
     const struct lambda_env *env = &context->host->options.env;
+    const bool is_old = run_origin_asks(&context->run->event->origin) || context->run->event->replays;
     const struct lambda_call call = {.lambda = context->call.lambda,
-                                     .at = context->call.at,
+                                     .at = is_old ? context->call.at : 0,
                                      .deadline_ns = context->call.deadline_ns,
                                      .without_value = true};
     struct lambda_object value = {0};
-    if (time >= call.at || !lambda__env_enter(context->host))
-        return time >= call.at ? time : 0;
+    if (time == WITHDRAWAL_TIME) /* the end of a withdrawal hides no reading, and so its delete hides no result */
+        return time;
+    time = MAX(time, is_old ? 0 : time_ahead(context, effect->key));
+    if (!lambda__env_enter(context->host))
+        return 0;
     const enum sluice_status status = env->get(env->arg, &call, effect->key, effect->key_size, 0, &value);
     if (value.owner != NULL)
         env->release(env->arg, value.owner);

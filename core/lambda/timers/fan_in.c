@@ -6,7 +6,7 @@
  * input after the original due time never calls the handler, and the timer repeats until it finds them all.
  *
  * An input that is revised under the same origin can come at any time, and so can several at once. It sets a timer that
- * answers again, so that those answers follow each other. */
+ * answers again once the first answer is given, so that all answers follow each other. */
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
@@ -121,35 +121,37 @@ static bool take_earliest(void *arg, const struct fan_in__input *found)
 static int is_superseded(struct sluice_context *context, const struct fan_in__input *input, bool *out)
 {
     struct earlier version = {.context = context, .key = input->key, .from = input->event_time};
-    const enum sluice_status status = earlier__trace(&version, input->version);
+    const bool can_ask = context->host->options.env.authors != NULL &&
+                         atomic_load(&context->host->delivery.level) >= RUN_REVISIONS_LEVEL;
+    const enum sluice_status status = can_ask ? earlier__trace(&version, input->version) : SLUICE_OK;
     bytes_free(&version.events);
     *out = version.is_superseded;
     return lambda__code_of(status);
 }
 
 static int prefix_read(struct sluice_context *context, const char *prefix, const struct lambda__timer *timer,
-                       struct fan_in__input *out)
+                       bool counting, struct fan_in__input *out)
 {
     struct earliest earliest = {.input = out, .arena = &context->arena};
     for (bool passes = false;; earliest.passed = *out) {
         *out = (struct fan_in__input){.key = prefix};
         int result = fan_in__scan(context, &timer->head.origin, prefix, take_earliest, &earliest);
-        if (result != 0 || out->time == 0 || !lambda__answers_again(timer) ||
-            (result = is_superseded(context, out, &passes)) != 0 || !passes)
+        if (result != 0 || out->time == 0 || !counting || (result = is_superseded(context, out, &passes)) != 0 ||
+            !passes)
             return result;
     }
 }
 
-/* The inputs of on_all: the origin's first version below each prefix. */
+/* The inputs of on_all: the origin's first version below each prefix, or the first that is `counting` now. */
 static int prefixes_read(struct sluice_context *context, const struct lambda__watch *prefixes,
-                         const struct lambda__timer *timer, struct fan_in__inputs *self)
+                         const struct lambda__timer *timer, bool counting, struct fan_in__inputs *self)
 {
-    self->count = timer->timed.inputs;
+    *self = (struct fan_in__inputs){.count = timer->timed.inputs};
     self->each = lambda__arena_take(&context->arena, self->count * sizeof(*self->each));
     int result = self->each == NULL ? SLUICE_LAMBDA_MEMORY : 0;
     for (uint32_t i = 0; result == 0 && i < self->count; i++) {
         struct fan_in__input *input = &self->each[i];
-        result = prefix_read(context, prefixes[i].text, timer, input);
+        result = prefix_read(context, prefixes[i].text, timer, counting, input);
         if (input->time != 0 && (self->first == NULL || precedes(input, self->first)))
             self->first = input;
     }
@@ -240,8 +242,18 @@ bool fan_in__extends_to(const struct sluice_context *context, uint64_t since, ui
     return time <= extended(context, since, span, due).due;
 }
 
-static int timeout_came(struct sluice_context *context, const struct fan_in__inputs *inputs,
-                        const struct lambda__timer *timeout, struct sluice_event *view)
+/* A timer answers with the inputs that count now, and not at all if none does. */
+static int answer_now(struct sluice_context *context, const struct lambda__watch *prefixes,
+                      const struct lambda__timer *timer, struct fan_in__inputs *inputs, struct sluice_event *view)
+{
+    bool is_gone = false;
+    const int result = timer->timed.listed ? is_superseded(context, inputs->first, &is_gone)
+                                           : prefixes_read(context, prefixes, timer, true, inputs);
+    return result != 0 || is_gone || inputs->first == NULL ? result : inputs_load(context, inputs, view);
+}
+
+static int timeout_came(struct sluice_context *context, const struct lambda__watch *prefixes,
+                        struct fan_in__inputs *inputs, const struct lambda__timer *timeout, struct sluice_event *view)
 {
     uint64_t due = 0;
     if (inputs->first == NULL || inputs->first->time != timeout->head.since)
@@ -252,7 +264,7 @@ static int timeout_came(struct sluice_context *context, const struct fan_in__inp
         return result;
     const struct downtime_extension extension = extended(context, timeout->head.since, timeout->timed.span, due);
     if (last != NULL || extension.due <= timeout->head.due)
-        return inputs_load(context, inputs, view);
+        return answer_now(context, prefixes, timeout, inputs, view);
     /* The pauses between its runs grow with the time since the node resumed. */
     const uint64_t now = MAX(clock_realtime_ns(), MAX(timeout->head.due, extension.resumed));
     struct lambda__timer later = *timeout;
@@ -261,15 +273,54 @@ static int timeout_came(struct sluice_context *context, const struct fan_in__inp
     return lambda__timer_arm(context, &later);
 }
 
-/* Without inputs, the run takes the earlier answer back. */
-static int answer_again(struct sluice_context *context, const struct fan_in__inputs *inputs, struct sluice_event *view)
+/* Makes `timer` the origin's timeout. */
+static int find_timeout(struct sluice_context *context, const struct fan_in__inputs *inputs,
+                        struct lambda__timer *timer)
 {
-    return inputs->first != NULL ? inputs_load(context, inputs, view) : 0;
+    timer->head.since = inputs->first->time;
+    timer->head.slot = (uint32_t)((lambda__mix(timer->head.origin.id) + inputs->lists_before) % SLOTS + 1);
+    return fan_in__due(context, timer->head.since, timer->timed.span, &timer->head.due);
+}
+
+/* May an input or the timeout still give the first answer? */
+static int is_unanswered(struct sluice_context *context, const struct fan_in__inputs *inputs,
+                         struct lambda__timer timeout, bool *out)
+{
+    const struct lambda_env *env = &context->host->options.env;
+    const struct fan_in__input *last = completed_by(inputs);
+    struct lambda_progress progress;
+    const int result = find_timeout(context, inputs, &timeout);
+    if (result != 0 || !lambda__env_enter(context->host))
+        return result != 0 ? result : SLUICE_LAMBDA_UNAVAILABLE;
+    const enum sluice_status status = env->progress(env->arg, &context->call, context->lambda->slot->name, &progress);
+    lambda__env_leave(context->host);
+    *out =
+        status == SLUICE_OK && progress.oldest <= (last != NULL ? MIN(last->time, timeout.head.due) : timeout.head.due);
+    return status != SLUICE_OK || *out ? lambda__code_of(status) : lambda__timer_is_set(context, timeout, out);
+}
+
+/* Without inputs, the run takes the earlier answer back. */
+static int answer_again(struct sluice_context *context, const struct lambda__watch *prefixes,
+                        struct fan_in__inputs *inputs, const struct lambda__timer *timer, struct sluice_event *view)
+{
+    bool waits = false;
+    const int result = inputs->first != NULL ? is_unanswered(context, inputs, *timer, &waits) : SLUICE_LAMBDA_GONE;
+    if (result != 0 || !waits)
+        return result != 0 ? result : answer_now(context, prefixes, timer, inputs, view);
+    struct lambda__timer later = *timer;
+    later.head.due = MAX(clock_realtime_ns(), timer->head.due) + MAX(LAMBDA__GATHER_NS, timer->timed.span / 16);
+    later.head.fired = 0;
+    context->timer_waits = true;
+    return lambda__timer_arm(context, &later);
 }
 
 /* The runs of several inputs can commit in any order, so the due time counts from now. */
 static int input_revised(struct sluice_context *context, struct lambda__timer *timer, uint64_t time)
 {
+    if (context->lambda->options.limits.network != 0) {
+        lambda__count(context->feed->slot, "withheld_revisions", 1);
+        return 0;
+    }
     timer->head.since = LAMBDA__ANSWERS_AGAIN;
     timer->head.origin.cycle_hops =
         run_origin_cycle_hops(&timer->head.origin) | RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES;
@@ -285,12 +336,13 @@ static int input_came(struct sluice_context *context, const struct fan_in__input
         return 0;
     if (inputs->first == NULL)
         return SLUICE_LAMBDA_GONE;
-    timer->head.since = inputs->first->time;
-    timer->head.slot = (uint32_t)((lambda__mix(timer->head.origin.id) + inputs->lists_before) % SLOTS + 1);
-    int result = fan_in__due(context, timer->head.since, timer->timed.span, &timer->head.due);
+    int result = find_timeout(context, inputs, timer);
     if (result != 0)
         return result;
     if (view->object.time_ns > timer->head.due) {
+        /* A repeat has written what its first run did not. */
+        if (!timer->timed.listed && (run_origin_marks(&timer->head.origin) & RUN_ORIGIN_REPLACES) != 0)
+            return input_revised(context, timer, view->object.time_ns);
         if (!fan_in__extends_to(context, timer->head.since, timer->timed.span, timer->head.due, view->object.time_ns))
             lambda__count(context->feed->slot, "late_inputs", 1);
         return 0;
@@ -340,12 +392,11 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
     int result = timeout == NULL && view->object.version == 0 ? SLUICE_LAMBDA_INVALID
                  : timer.timed.listed
                      ? fan_in__list_read(context, prefixes, &timer, timeout != NULL, &view->object, &inputs)
-                     : prefixes_read(context, prefixes, &timer, &inputs);
+                     : prefixes_read(context, prefixes, &timer, false, &inputs);
     if (result == 0)
         result = timeout == NULL                  ? input_came(context, &inputs, &timer, view)
-                 : lambda__answers_again(timeout) ? answer_again(context, &inputs, view)
-                                                  : timeout_came(context, &inputs, timeout, view);
-
+                 : lambda__answers_again(timeout) ? answer_again(context, prefixes, &inputs, timeout, view)
+                                                  : timeout_came(context, prefixes, &inputs, timeout, view);
     if (result == SLUICE_LAMBDA_GONE && origin->time <= atomic_load(&context->host->copied))
         (void)snprintf(context->error, sizeof(context->error),
                        "the restored inputs of the fan-in are incomplete: the backup lacked their history or origins, "

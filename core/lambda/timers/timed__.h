@@ -85,6 +85,8 @@ int lambda__timer_rearm(struct sluice_context *context, struct lambda__timer *ti
 int lambda__timer_postpone(struct sluice_context *context, const struct lambda__timer *timer);
 /* Cancels the timer if its slot holds it. */
 int lambda__timer_disarm(struct sluice_context *context, const struct lambda__timer *timer);
+/* Is it pending, or has its run yet to commit? */
+int lambda__timer_is_set(struct sluice_context *context, struct lambda__timer timer, bool *out);
 /* As sluice_context.load_state. Makes the run wait if it touches a timer that was due before its event. */
 int lambda__timer_load(struct sluice_context *context, const char *name, struct sluice_lambda_object *out);
 

@@ -175,6 +175,22 @@ static int load_stored(struct sluice_context *context, const char *name, struct 
     return result;
 }
 
+int lambda__timer_is_set(struct sluice_context *context, struct lambda__timer timer, bool *out)
+{
+    struct lambda__timer_name name;
+    struct sluice_lambda_object stored;
+    lambda__timer_name(&timer, &name);
+    const int result = load_stored(context, name.text, &stored);
+    *out = result == 0 && holds(stored.value, stored.size, &timer);
+    if (result != 0 || *out || timer.head.slot == 0)
+        return result;
+    timer.head.slot = 0;
+    lambda__timer_name(&timer, &name);
+    const int own = load_stored(context, name.text, &stored);
+    *out = own == 0 && holds(stored.value, stored.size, &timer);
+    return own;
+}
+
 int lambda__timer_disarm(struct sluice_context *context, const struct lambda__timer *timer)
 {
     struct lambda__timer_name name;

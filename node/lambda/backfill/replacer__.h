@@ -44,9 +44,9 @@ enum sluice_status replacer__event_time(struct replacer *self, const char *key, 
 enum sluice_status replacer__writer(struct replacer *self, const char *key, uint64_t version,
                                     struct version_writer *out);
 enum sluice_status replacer__withdraw(struct replacer *self, const char *key, struct withdrawn_range range);
-/* A result, by its two times. */
 struct stale {
     uint64_t event_time, time;
+    struct run_origin origin; /* all zero: unknown */
 };
 /* CLOSED also if the key has been deleted meanwhile: the phase begins again. */
 enum sluice_status replacer__retract(struct replacer *self, const char *key, const struct stale *results, size_t count);

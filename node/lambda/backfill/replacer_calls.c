@@ -296,10 +296,12 @@ static void start_retractions(struct sluice_client *client, struct call *call)
 
 static struct lambda_write retraction_of(const char *key, struct stale result)
 {
-    return (struct lambda_write){.origin = {.time = result.time,
-                                            .object_time = result.event_time,
-                                            .id = fnv1a(result.time, key, strlen(key)) >> 1 | 1,
-                                            .cycle_hops = REPLACE_MARKS & ~RUN_ORIGIN_RECOMPUTES},
+    struct run_origin origin = result.origin;
+    if (origin.id == 0)
+        origin = (struct run_origin){
+            .time = result.time, .object_time = result.event_time, .id = fnv1a(result.time, key, strlen(key)) >> 1 | 1};
+    origin.cycle_hops = run_origin_cycle_hops(&origin) | (REPLACE_MARKS & ~RUN_ORIGIN_RECOMPUTES);
+    return (struct lambda_write){.origin = origin,
                                  .flags = WIRE_OBJECT_TIME,
                                  .if_version = RUN_RETRACTS | result.time,
                                  .object_time = result.event_time,

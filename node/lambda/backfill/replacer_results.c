@@ -22,6 +22,7 @@
 
 struct reading {
     uint64_t event_time, time, version;
+    struct run_origin origin; /* all zero: unknown */
     bool is_copy, is_restored, is_delete;
     enum { KEPT, STALE, UNKNOWN } kind; /* UNKNOWN: it is stale if the key is the lambda's */
 };
@@ -147,6 +148,14 @@ static enum sluice_status classify(struct survey *self, struct reading *reading,
     if (reading->kind != KEPT && (writer.author.flags & WIRE_AUTHOR_PATCH) != 0)
         return replacer__refuse(replacer, "it builds %.200s with patches, so each result depends on all earlier ones",
                                 self->key);
+    /* A new run finds its own result only by the event time. Any other would fail its condition, and then be swept. */
+    const uint32_t unfound = WIRE_AUTHOR_IF_ABSENT | WIRE_AUTHOR_UNTIMED;
+    if (reading->kind != KEPT && !reading->is_delete && !self->after_run &&
+        ((writer.author.flags & WIRE_AUTHOR_IF_VERSION) != 0 || (writer.author.flags & unfound) == unfound))
+        return replacer__refuse(replacer, "it writes %.200s with a condition, so its results depend on each other",
+                                self->key);
+    if (by_origin)
+        reading->origin = writer.author.origin;
     return SLUICE_OK;
 }
 
@@ -238,7 +247,8 @@ static enum sluice_status retract_stale(const struct survey *self, const struct 
         const bool is_alone = (i == 0 || all[i - 1].event_time != all[i].event_time) &&
                               (i + 1 == count || all[i + 1].event_time != all[i].event_time);
         if (all[i].kind != KEPT && !all[i].is_delete && (!all[i].is_copy || is_alone))
-            status = bytes_append(&stale, &(struct stale){all[i].event_time, all[i].time}, sizeof(struct stale));
+            status = bytes_append(&stale, &(struct stale){all[i].event_time, all[i].time, all[i].origin},
+                                  sizeof(struct stale));
     }
     if (status == SLUICE_OK)
         status =

@@ -9,13 +9,14 @@ from results_kit import PAST, SECOND, Site
 BRANCH = """
 @on_prefix("SITE/frames")
 def branch(frame, context):
+    time.sleep(OPTIONS.get("pause", 0))
     scale = context.get("SITE/scale", event_time=frame.event_time)
     if frame.decode() < 100 and scale.decode() != OPTIONS.get("blind"):
         context.put("SITE/" + OPTIONS["side"], frame.decode() * scale.decode())
 """
 DECIDE = """
 from sluice_lambda import on_all
-@on_all(["SITE/left", "SITE/right"], timeout=2)
+@on_all(["SITE/left", "SITE/right"], timeout=OPTIONS.get("timeout", 1))
 def decide(inputs, context):
     if OPTIONS.get("counts"):
         context.state.put("seen", str(int(context.state.get("seen") or 0) + 1).encode())
@@ -25,7 +26,7 @@ def decide(inputs, context):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(nodes=1) as running:
+    with Cluster(nodes=1, sluiced_options=("--lambda-caps", "network=yes")) as running:
         yield running
 
 
@@ -34,11 +35,16 @@ def site(cluster, request):
     return Site(cluster, f"f{request.node.function.__code__.co_firstlineno}")
 
 
-def answered(site, **config):
+def install(site, *options, pause=0, **config):
+    """The left branch writes nothing while the scale shows 7."""
     site.install("left", BRANCH, side="left", blind=7)
-    site.install("right", BRANCH, side="right")
-    site.install("decide", DECIDE, **config)
-    site.load("scale", {0: 1, 2: 1, 3: 1})
+    site.install("right", BRANCH.replace("* scale.decode()", "* scale.decode()" * (pause == 0)), side="right", pause=pause)
+    site.install("decide", DECIDE, *options, **config)
+    site.load("scale", {0: 1, 2: 1, 3: 1, 5: 7})
+
+
+def answered(site, *options, **config):
+    install(site, *options, **{"timeout": 1} | config)
     site.load("frames", {1: 1, 2: 2, 3: 3})
     site.expect("answers", {1: 2, 2: 4, 3: 6})
 
@@ -56,7 +62,7 @@ def test_it_follows_corrections_and_withdrawals_of_its_origin(site):
 
 def test_it_follows_branches_that_are_repeated_after_its_timeout(site):
     answered(site)
-    time.sleep(2.5)
+    time.sleep(1.2)
     site.load("scale", {2: 5}, replace=True)
     site.expect("answers", {1: 2, 2: 20, 3: 6})
     site.load("scale", {2: 7}, replace=True)
@@ -72,3 +78,41 @@ def test_its_state_sees_each_origin_once(site):
     site.load("scale", {2: 5}, replace=True)
     site.await_counter("decide", "outdated_runs")
     assert site.read("answers") == [(1, 2), (2, 4), (3, 6)]
+
+
+@pytest.mark.deep
+def test_it_answers_once_if_a_branch_is_revised_while_the_other_runs(site):
+    install(site, pause=2, timeout=8)
+    site.load("frames", {2: 2})
+    site.expect("left", {2: 2})
+    site.load("scale", {2: 5}, replace=True)
+    site.expect("answers", {2: 12})
+
+
+@pytest.mark.deep
+def test_it_takes_an_input_that_only_a_repeat_writes(site):
+    install(site, pause=0.001)
+    site.load("frames", {5: 2})
+    site.expect("answers", {5: -1})
+    site.load("scale", {5: 3}, replace=True)
+    site.expect("answers", {5: 8})
+
+
+@pytest.mark.deep
+def test_an_origin_that_is_withdrawn_gets_no_timeout(site):
+    install(site, timeout=2)
+    site.load("frames", {5: 1, 6: 1})
+    site.expect("right", {5: 7, 6: 7})
+    site.client.withdraw(f"{site.name}/frames", PAST + 5 * SECOND, PAST + 5 * SECOND, backfill=True)
+    site.expect("answers", {6: -1})
+
+
+@pytest.mark.deep
+def test_with_network_it_is_not_called_again(site):
+    install(site, "--network", pause=0.001, timeout=10)
+    site.load("frames", {2: 2})
+    site.expect("answers", {2: 4})
+    site.load("scale", {2: 7}, replace=True)
+    site.await_counter("decide", "withheld_revisions")
+    time.sleep(0.5)
+    assert site.read("answers") == [(2, 4)]

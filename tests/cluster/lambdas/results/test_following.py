@@ -276,3 +276,26 @@ def split(reading, context):
         site.load("raw", {1: parts}, replace=True)
         for part in range(3):
             site.expect(f"parts/{part}", {1: parts} if part < parts else {})
+
+
+def test_a_delete_hides_the_result_of_a_sensor_whose_clock_is_ahead(site):
+    site.install("switch", SWITCH.replace("    if reading", "    time.sleep(0.3)\n    if reading", 1), "--order", "shard")
+    now = time.time_ns()
+    site.client.put(f"{site.name}/raw", 101, event_time=now)
+    site.client.put(f"{site.name}/raw", 0, event_time=now - SECOND, if_match="*")
+    site.await_events("switch", 2)
+    assert site.value("alarm") is site.value("alarm", (now - PAST) // SECOND + 1) is None
+
+
+def test_a_correction_of_two_readings_at_one_time_retracts_the_results_of_both(site):
+    site.install("sort", """
+@on_prefix("SITE/raw")
+def sort(reading, context):
+    context.put("SITE/" + ("high" if reading.decode() > 10 else "low"), reading.decode())
+""")
+    for value in 99, 1:
+        site.client.put(f"{site.name}/raw", value, event_time=PAST + SECOND)
+    site.await_events("sort", 2)
+    site.load("raw", {1: 2}, replace=True)
+    site.expect("low", {1: 2})
+    site.expect("high", {})

@@ -100,3 +100,20 @@ def test_revisions_and_retractions_share_syncs():
         site.expect("scores", {1: 2})
         assert replaced - before < events / 5
         assert cluster.syncs() - replaced < events / 5
+
+
+def test_the_replay_of_a_failed_run_retracts_what_it_no_longer_writes(site):
+    scored(site, 2)
+    site.install("score", SCORE, *REPLACE, fails=1)
+    site.install("score", SCORE, drops=1)
+    site.cluster.cli("lambda", "replay", f"{site.name}-score")
+    site.expect("scores", {2: 2})
+
+
+def test_a_result_does_not_count_against_its_own_condition(site):
+    source = SCORE.replace('OPTIONS.get("shift", 0))', 'OPTIONS.get("shift", 0), if_absent=True)')
+    site.install("score", source)
+    site.load("raw/a", {1: 1, 2: 2})
+    site.await_events("score", 2)
+    site.install("score", source, *REPLACE, factor=10)
+    assert (site.read("scores"), site.value("scores")) == ([(1, 10)], 10)

@@ -1,8 +1,8 @@
 """The results of withdrawn readings go by themselves."""
 
 import pytest
-from delivery_kit import pool
-from harness import Cluster
+from delivery_kit import pool, wait_status
+from harness import Cluster, Empty
 from results_kit import PAST, SECOND, Site
 
 DOUBLE = """
@@ -142,3 +142,45 @@ def switch(event, context):
     withdraw(site, 2, 3)
     site.expect("alarm", {1: 1, 4: 4})
     site.cluster.wait_for(lambda: site.value("alarm", 3) == 1, 30, "the delete stays")
+
+
+@pytest.mark.parametrize("is_corrected", [False, True])
+def test_a_parked_event_that_no_longer_counts_does_not_run(site, is_corrected):
+    site.install("double", DOUBLE.replace("time.sleep(OPTIONS.get(\"pause\", 0))", "assert event.decode() != 999"))
+    site.load("raw/a", {1: 1, 2: 999})
+    wait_status(site.cluster, f"{site.name}-double", lambda now: now["parked"] == 1)
+    site.load("raw/a", {2: 2}, replace=True) if is_corrected else withdraw(site, 2, 2)
+    site.install("double", DOUBLE)
+    site.cluster.cli("lambda", "replay", f"{site.name}-double")
+    wait_status(site.cluster, f"{site.name}-double", lambda now: now["parked"] == 0 and now["queued"] == 0)
+    assert site.read("doubled/0") == [(1, 2), (2, 4)][:1 + is_corrected]
+
+
+def test_the_end_of_a_withdrawal_hides_no_later_import(site):
+    site.install("copy", """
+@on_prefix("SITE/raw/")
+def copy(event, context):
+    context.remove("SITE/copy") if event.deleted else context.put("SITE/copy", event.decode())
+""", "--deletes")
+    site.load("raw/a", {1: 1, 5: 5})
+    site.await_events("copy", 2)
+    withdraw(site, 1, 5)
+    site.await_events("copy", 4)
+    site.load("raw/a", {2: 2, 3: 3})
+    site.expect("copy", {2: 2, 3: 3})
+    assert site.value("copy") == site.value("copy", 9) == 3
+
+
+@pytest.mark.long
+def test_the_results_in_a_restored_copy_are_counted_as_outdated(tmp_path):
+    with Cluster(nodes=1) as cluster:
+        site = Site(cluster, "copied")
+        site.install("double", DOUBLE)
+        site.load("raw/a", {1: 1, 2: 2, 3: 3})
+        site.await_events("double", 3)
+        cluster.cli("backup", "--history", "--no-mirrors", tmp_path / "copy")
+    with Empty(nodes=1) as cluster:
+        cluster.cli("restore", tmp_path / "copy")
+        site = Site(cluster, "copied")
+        withdraw(site, 2, 2)
+        site.await_counter("double", "outdated_runs")
