@@ -582,7 +582,7 @@ paths:
       summary: Lists the versions of an object, or streams them with their values.
       parameters:
         - $ref: "#/components/parameters/Key"
-        - {name: from, in: query, description: "Inclusive start: a time, or a version if it is a number below 1,000,000,000. With `clock=object` it must be a time; versions are then in event-time order, without the late ones.", schema: {type: string}}
+        - {name: from, in: query, description: "Inclusive start: a time, or a version if it is a number below 1,000,000,000. With `clock=object` it must be a time; versions are then in event-time order.", schema: {type: string}}
         - {name: to, in: query, description: "Inclusive end, in the same form as `from`.", schema: {type: string}}
         - $ref: "#/components/parameters/Clock"
         - {name: limit, in: query, description: "Maximum number of versions. Without it, a page has up to 1,000 and a stream has no limit.", schema: {type: integer, minimum: 1, maximum: 10000}}
@@ -765,10 +765,10 @@ paths:
       description: >-
         A result is uncompressed JSON of at most 64 KiB, as in docs/guides/console.md. An event comes in parts if it
         spans pages, if its label is spelled with different escapes, or among hundreds of labels. Join the parts that
-        are at most `pause` apart. By event time, late results need `late_since`, unless only their lambda lagged.
+        are at most `pause` apart.
       parameters:
         - {name: only, in: query, description: "Only the events of this label. Values without it are not parsed, so a rare one is found sooner.", schema: {type: string}}
-        - {name: late_since, in: query, description: "With `clock=object`, read only the late versions that were committed at this time or later; 1 selects all. Events then come in parts and in any order. In a pool with a lateness, this visits every version that was committed since both this time and `from`.", schema: {type: string}}
+        - {name: late_since, in: query, deprecated: true, description: "The result is empty, because a request without it leaves out no late results.", schema: {type: string}}
         - {name: pause, in: query, description: The longest time between two results of one event., schema: {type: string, default: 30s}}
         - $ref: "#/components/parameters/StepGaps"
         - $ref: "#/components/parameters/Clock"
@@ -803,18 +803,6 @@ paths:
                         score: {description: "That score, to six digits.", type: [number, "null"]}
                   skipped_version: {description: "If some values are not results, one of them.", type: integer}
                   picture_version: {description: "If some values are images, video frames or NumPy arrays, the newest of them.", type: integer}
-                  late:
-                    description: "With `late_since`, the bounds of the event times and commit timestamps of the page's late versions."
-                    type: object
-                    properties:
-                      first: {type: string, format: date-time}
-                      first_ns: {type: string}
-                      last: {type: string, format: date-time}
-                      last_ns: {type: string}
-                      first_commit: {type: string, format: date-time}
-                      first_commit_ns: {type: string}
-                      last_commit: {type: string, format: date-time}
-                      last_commit_ns: {type: string}
                   incomplete: {type: boolean}
                   at: {type: string, format: date-time}
                   at_ns: {type: string}
@@ -959,7 +947,7 @@ paths:
                 type: object
                 required: [withdrawn]
                 properties:
-                  withdrawn: {type: integer, description: "The readings that the range had just before, without late ones."}
+                  withdrawn: {type: integer, description: "The readings that the range had just before."}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1042,7 +1030,7 @@ paths:
         - {name: from, in: query, description: "Inclusive start time. Without it, the result has all retained versions, and a page's `gaps` name the pools that lack some.", schema: {type: string}}
         - {name: gaps, in: query, description: "If a pool lacks versions after `from`, report that and continue, instead of 410. A stream then has lines with the single member `gap`, which can repeat. A corrupt value comes as a version with `lost`, as it does with `truncate`. Not for multipart.", schema: {type: boolean, default: false}}
         - {name: to, in: query, description: Inclusive end time; the default is now., schema: {type: string}}
-        - {name: object_from, in: query, description: "Only versions with this event time or a later one, also late ones. The order stays that of the commits. Repeat it with a cursor.", schema: {type: string}}
+        - {name: object_from, in: query, description: "Only versions with this event time or a later one. The order stays that of the commits. Repeat it with a cursor.", schema: {type: string}}
         - {name: object_to, in: query, description: "The same for the latest event time, inclusive.", schema: {type: string}}
         - {name: exact, in: query, description: "`prefix` is a whole key.", schema: {type: boolean, default: false}}
         - {name: limit, in: query, description: "Maximum number of versions. Without it, a page has up to 1,000 and a stream has no limit.", schema: {type: integer, minimum: 1, maximum: 10000}}
@@ -3002,7 +2990,7 @@ paths:
                               description: Present while the node converts data from before 0.6.0.
                               type: object
                               properties:
-                                state: {description: "`indexing` is the last pass. `paused`: too little space is free. `stopped`: the node found corruption.", enum: [running, indexing, paused, stopped]}
+                                state: {description: "`indexing` is the last pass of a node of 0.7.0. `paused`: too little space is free. `stopped`: the node found corruption.", enum: [running, indexing, paused, stopped]}
                                 percent: {description: The share of the shards' revisions that is done., type: integer, minimum: 0, maximum: 100}
                   shards: {type: array, items: {$ref: "#/components/schemas/ShardState"}}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -3780,7 +3768,7 @@ components:
         time_ns: {$ref: "#/components/schemas/Nanoseconds"}
         object_time: {$ref: "#/components/schemas/Time"}
         object_time_ns: {$ref: "#/components/schemas/Nanoseconds"}
-        late: {description: "In the response to a write: its event time was final already. In a read: an earlier release has stored it as late, so reads by event time ignore it.", type: boolean, const: true}
+        late: {description: "In the response to a write: its event time was final already. In a read: an earlier release has stored it as late.", type: boolean, const: true}
         traceparent: {$ref: "#/components/schemas/Traceparent", description: "The trace context of the write, if it had one."}
         labels: {$ref: "#/components/schemas/Labels"}
         deleted: {type: boolean}
@@ -3877,7 +3865,7 @@ components:
       required: [series, at, at_ns]
       properties:
         series:
-          description: The keys that have steps or late readings in this page. The last one can continue in the next page.
+          description: The keys that have steps in this page. The last one can continue in the next page.
           type: array
           items:
             type: object
@@ -3885,7 +3873,6 @@ components:
             properties:
               key: {type: string}
               incomplete: {type: boolean}
-              late: {description: "By event time, in the key's first page: how many late readings of earlier releases the steps leave out, if any. `Sluice-Warning` names the remedy.", type: integer}
               steps: {description: "The steps that have values, an increase or a state.", type: array, items: {$ref: "#/components/schemas/AggregateStep"}}
         at: {type: string}
         at_ns: {type: string}

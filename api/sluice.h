@@ -98,7 +98,7 @@ struct sluice_object {
     bool deleted;
     bool created;   /* a write's answer: nothing, or a tombstone, was there before */
     bool restored;  /* it came from a backup */
-    bool late;      /* of a write: its object time was final already; of a read: a release before 0.8.0 has hidden it */
+    bool late;      /* of a write: its object time was final already; of a read: a release before 0.8.0 stored it so */
     bool patch;     /* the data leads from sluice_get.since to this version; the content type is that of a PATCH */
     bool lost;      /* values were asked for, but this one is corrupt on all replicas and comes without data */
     uint8_t ranged; /* private, for sluice_range_position */
@@ -270,8 +270,7 @@ struct sluice_history {
     const char *cursor;
     bool descending;
     bool values;
-    bool by_object_time; /* times and order are the object clock's; versions that came late are left out, and
-                            version_from and version_to are INVALID */
+    bool by_object_time; /* times and order are the object clock's; version_from and version_to are INVALID */
     bool truncate;       /* with values: a version over 64 MiB comes without data. Otherwise its page is TOO_LARGE. */
     const char *label_filter; /* as in a list */
     size_t label_filter_size;

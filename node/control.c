@@ -235,10 +235,8 @@ static void add_sizes(struct node *self, const json_t *groups)
 /* NULL: no conversion is under way. */
 static json_t *conversion_json(const struct node *self)
 {
-    static const char *const states[] = {[CONVERSION_RUNNING] = "running",
-                                         [CONVERSION_INDEXING] = "indexing",
-                                         [CONVERSION_PAUSED] = "paused",
-                                         [CONVERSION_STOPPED] = "stopped"};
+    static const char *const states[] = {
+        [CONVERSION_RUNNING] = "running", [CONVERSION_PAUSED] = "paused", [CONVERSION_STOPPED] = "stopped"};
     const struct conversion_progress progress = store_conversion(self->store);
     if (progress.state == CONVERSION_NONE)
         return NULL;

@@ -282,7 +282,7 @@ struct wire_restored {
 };
 _Static_assert(sizeof(struct wire_restored) == 24, "frozen layout");
 #define WIRE_RESTORED_TOMBSTONE 1u
-#define WIRE_RESTORED_LATE      2u /* it was not on the object clock, and is not again */
+#define WIRE_RESTORED_LATE      2u /* it has VERSION_LATE */
 
 /* What a patch is written in. */
 enum wire_codec {
@@ -330,7 +330,7 @@ enum wire_pattern_kind { WIRE_PATTERN_KEY = 1, WIRE_PATTERN_PREFIX = 2, WIRE_PAT
 #define WIRE_RECORD_VALUE     2u  /* carried_size bytes of value follow */
 #define WIRE_RECORD_CREATED   4u  /* a write's: nothing, or a tombstone, was there before */
 #define WIRE_RECORD_PATCH     16u /* the value is one, its content type says of which kind; see WIRE_DIFFERENCE */
-#define WIRE_RECORD_LATE      8u /* its object time was older than the pool's lateness: it is not on the object clock */
+#define WIRE_RECORD_LATE      8u  /* its object time was final already */
 #define WIRE_RECORD_RESTORED  32u /* a restore brought it: its time is not that of its entry in the log */
 #define WIRE_RECORD_HIDDEN    64u /* the cut or the label filter hides it; the client continues behind it */
 /* The value is corrupt, and no replica could repair it. The record carries only the metadata. */

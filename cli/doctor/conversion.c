@@ -15,8 +15,7 @@ static void report(struct findings *out, long long id, const json_t *conversion)
         findings_advise(out, "It resumes once a tenth of the disk, and twice the disk reserve, is free. Until then, "
                              "scans of older data are slower.");
     } else {
-        findings_add(out, FINDING_NOTE, "conversion", "node %lld has converted %lld%% of its older data%s", id, percent,
-                     member_is(conversion, "state", "indexing") ? ", and is now indexing late versions" : "");
+        findings_add(out, FINDING_NOTE, "conversion", "node %lld has converted %lld%% of its older data", id, percent);
         findings_advise(out, "No action is needed. Until it finishes, disk use can grow and scans are slower.");
     }
 }

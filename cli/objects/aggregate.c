@@ -39,7 +39,7 @@ struct aggregate {
     struct step_length length;
     bool has_steps;
     json_int_t count, skipped; /* of all steps so far */
-    json_int_t late, reset_count, glitch_count, unconfirmed_count;
+    json_int_t reset_count, glitch_count, unconfirmed_count;
     json_t *incomplete; /* the last key that was reported as such */
 };
 
@@ -254,11 +254,6 @@ static bool show_series(void *arg, struct json_text name, const struct reading_v
         json_decref(self->incomplete);
         self->incomplete = json_incref(key);
     }
-    const json_int_t late = (json_int_t)member_of(series->text, "late").number;
-    if (late > 0 && self->prefix != NULL)
-        cli_complain(&self->common, "%s: left out %lld late reading%s", json_string_value(key), late,
-                     late == 1 ? "" : "s");
-    self->late += late;
     return reading_each(steps.text, show_step, &(struct series){self, quoted_key, key}, &steps);
 }
 
@@ -356,9 +351,9 @@ int cli_aggregate(int argc, char **argv)
                      self.count > 0        ? ""
                      : self.member == NULL ? "; for JSON objects, give --member"
                                            : "; check the spelling of --member");
-    if (code == CLI_OK && !self.has_steps && self.late == 0 && self.states)
+    if (code == CLI_OK && !self.has_steps && self.states)
         cli_complain(&self.common, "no states in this range; JSON objects need --member");
-    else if (code == CLI_OK && !self.has_steps && self.late == 0)
+    else if (code == CLI_OK && !self.has_steps)
         cli_complain(&self.common, "no readings in this range");
     if (self.reset_count + self.glitch_count > 0)
         cli_complain(&self.common, "found %lld reset%s to 0 and %lld glitch%s, whose steps --json shows%s",

@@ -296,7 +296,7 @@ struct history {
     bool prefix, by_event_time;
     struct sluice_labels filter;
     char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES];
-    unsigned long long superseded, withdrawals, late; /* rows that the table shows like any other put */
+    unsigned long long superseded, withdrawals; /* rows that the table shows like any other put */
 };
 
 static const struct argp_option history_options[] = {
@@ -362,8 +362,6 @@ static void count_special(struct history *self, const json_t *version)
         self->withdrawals++;
     else if (json_object_get(labels, SUPERSEDED_LABEL) != NULL)
         self->superseded++;
-    else if (json_is_true(json_object_get(version, "late")))
-        self->late++;
 }
 
 static void explain_special(const struct history *self)
@@ -374,11 +372,6 @@ static void explain_special(const struct history *self)
                      "this history has corrections (superseded readings: %llu; empty puts that record a withdrawal: "
                      "%llu); --show-labels marks them, and sluice export leaves them out",
                      self->superseded, self->withdrawals);
-    if (self->late > 0)
-        cli_complain(
-            &self->common,
-            "this history has %llu late version%s, which reads by event time ignore; --json marks each as late",
-            self->late, self->late == 1 ? "" : "s");
 }
 
 static uint64_t show_history(void *arg, const json_t *page)

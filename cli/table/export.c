@@ -421,7 +421,6 @@ static void history_path(const struct exporter *self, bool ranged, struct bytes 
         cli_must_status(bytes_printf(path, "&object_to=%" PRIu64 "ns", self->to_ns));
 }
 
-/* In commit order, because a history by event time leaves out late versions. */
 static int read_history(struct exporter *self, struct http_answer *answer)
 {
     struct bytes path = {0};

@@ -160,7 +160,7 @@ static void on_tombstone(void *arg, const struct sluice_answer *answer)
         succeed(self);
 }
 
-/* The refused put has passed the checks of lateness and of the number of withdrawals. The range spares the deletion,
+/* The refused put has passed the check of lateness. The range spares the deletion,
  * or reads by event time would find a value again. */
 static void store_tombstone(void *arg, const struct sluice_answer *answer)
 {
@@ -198,7 +198,7 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
              "the range begins earlier than the pool's lateness allows; the option backfill withdraws it all the same, "
              "and changes results that were final");
     } else if (answer->status == BULK_TIME_TAKEN) {
-        fail(self, SLUICE_UNPROCESSABLE, "the key's history has reached its limit of 1024 withdrawals");
+        fail(self, SLUICE_UNPROCESSABLE, "a key can have only 1024 withdrawals until all nodes are upgraded");
     } else if (answer->status == BULK_OUT_OF_TURN && self->attempts < ATTEMPTS_MAX) {
         read_current(self, store);
     } else if (answer->status == BULK_OUT_OF_TURN) {

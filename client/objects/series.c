@@ -21,8 +21,6 @@
 #define PAGE_KEYS     256U
 #define RESTARTS_MAX  3U
 
-#define COUNTING_LATE 2U /* as `scanning`: the key's steps come after that */
-
 /* The cursor. Only that of a prefix includes the key, and only that of a request with options the tail and the counter.
  * A request for states appends its struct state_times. */
 struct progress {
@@ -65,7 +63,6 @@ struct series_job {
     size_t next_key;
     struct bytes data; /* of the current key */
     struct pages results;
-    uint64_t late; /* readings of the current key, if this page has finished their count */
     uint64_t until_ns;
     uint32_t left, taken; /* steps or rows: for this page before the current key, and of that key */
     uint32_t restarts_left;
@@ -126,10 +123,9 @@ static void append_request(struct series_job *self)
     struct sent after = {self->request, self->progress.tail, self->progress.counter};
     after.counter.counter.resets = (uint8_t)self->options.resets;
     after.counter.to_ns = self->query.time_to;
-    if (self->counter_size != 0 && self->progress.scanning != COUNTING_LATE && self->query.time_to < INT64_MAX)
+    if (self->counter_size != 0 && self->query.time_to < INT64_MAX)
         self->query.time_to++;
     after.request.position = self->progress.position;
-    after.request.flags |= self->progress.scanning == COUNTING_LATE ? SERIES_LATE : 0;
     after.tail.reports_increase = self->options.increase;
     after.tail.until_ns = UINT64_MAX;
     if (self->options.find_run != NULL && !self->options.states) {
@@ -187,8 +183,7 @@ static void scan_from_start(struct series_job *self)
 static void begin_key(struct series_job *self, const char *key)
 {
     set_key(&self->progress, key);
-    self->progress.scanning = self->options.counts_late ? COUNTING_LATE : 1;
-    self->late = 0;
+    self->progress.scanning = 1;
     self->progress.incomplete = 0;
     self->restarts_left = RESTARTS_MAX;
     scan_from_start(self);
@@ -212,7 +207,7 @@ static bool restart(struct series_job *self, enum sluice_status status)
 static bool keep_result(struct series_job *self)
 {
     const size_t size = self->data.size, key_size = self->progress.key_size;
-    if (size == 0 && self->progress.incomplete == 0 && self->late == 0)
+    if (size == 0 && self->progress.incomplete == 0)
         return true;
     struct sluice_value *value = sluice_value_create((uint32_t)(size + key_size));
     const bool held = value != NULL && pages__hold(&self->results, value);
@@ -230,7 +225,6 @@ static bool keep_result(struct series_job *self)
                                                               .data_size = size,
                                                               .size = size,
                                                               .value = value,
-                                                              .version = self->late,
                                                               .lost = self->progress.incomplete != 0});
 }
 
@@ -261,7 +255,7 @@ static enum sluice_status take_slice(struct series_job *self, const struct reply
     const size_t size = reply->body_size - state_size;
     memcpy(&head, data, MIN(size, sizeof(head)));
     self->fixed = (reply->flags & WIRE_FLAG_CLOSED) != 0;
-    const bool states = self->options.states && self->progress.scanning != COUNTING_LATE;
+    const bool states = self->options.states;
     const enum sluice_status status =
         states ? take_states(self, (struct slice){data, size}, (reply->flags & WIRE_FLAG_MORE) == 0) : SLUICE_OK;
     if (status != SLUICE_OK)
@@ -279,35 +273,10 @@ static enum sluice_status take_slice(struct series_job *self, const struct reply
 
 static void next_key(struct series_job *self);
 
-/* The scan of the steps reports a key that is missing or gone. */
-static void count_came(struct series_job *self, const struct reply *reply)
-{
-    const bool absent =
-        reply->status == SLUICE_NOT_FOUND || reply->status == SLUICE_GONE || reply->status == SLUICE_EPOCH_LOST;
-    const enum sluice_status status = reply->status == SLUICE_OK ? take_slice(self, reply) : SLUICE_OK;
-    if (reply->status != SLUICE_OK && !absent) {
-        job__fail_reply(&self->job, reply);
-    } else if (status != SLUICE_OK) {
-        job__fail(&self->job, status, sluice_status_text(status));
-    } else if (absent || (reply->flags & WIRE_FLAG_MORE) == 0) {
-        self->late = self->progress.position.open.count;
-        self->progress.scanning = 1;
-        scan_from_start(self);
-    } else if (clock_monotonic_ns() >= self->until_ns) {
-        answer(self, true);
-    } else {
-        ask_slice(self);
-    }
-}
-
 static void slice_came(struct ask *ask, const struct reply *reply)
 {
     struct series_job *self = ask->owner;
     struct progress *progress = &self->progress;
-    if (progress->scanning == COUNTING_LATE) {
-        count_came(self, reply);
-        return;
-    }
     const uint64_t epoch = history__current_epoch(self->job.client, progress->key, progress->key_size);
     if (restart(self, reply->status))
         return;
@@ -457,9 +426,7 @@ static uint32_t request_crc(const struct series_job *self)
     const size_t calendar_size = calendar->shifts.count != 0 ? sizeof(*calendar) : offsetof(struct calendar, shifts);
     const uint32_t options = crc32c(calendar, calendar_size) + self->options.increase + 2U * self->options.resets +
                              (uint32_t)self->counter_size;
-    /* A gateway of an earlier release must refuse a cursor whose position it would misread. */
-    return crc32c(parts, sizeof(parts)) ^ (self->tail_size != 0 ? options : 0) ^
-           (self->progress.scanning == COUNTING_LATE);
+    return crc32c(parts, sizeof(parts)) ^ (self->tail_size != 0 ? options : 0);
 }
 
 /* The caller was authorized for the request's key or prefix, so the cursor must not lead elsewhere. */

@@ -9,10 +9,7 @@
 #define DETECTIONS_SLOTS 512U
 /* The label of the values that are no results. It is not JSON, so no detector has it. */
 #define DETECTIONS_UNREADABLE "?"
-/* These events summarize a slice: its last picture, and the event times and commit timestamps of its late versions. */
-#define DETECTIONS_PICTURE      "#"
-#define DETECTIONS_LATE_TIMES   "<"
-#define DETECTIONS_LATE_COMMITS "@"
+#define DETECTIONS_PICTURE    "#" /* the event that names a slice's last picture */
 
 /* Its label follows, without padding: a JSON string or number as it was written, or nothing. Frozen. */
 struct detection_event {

@@ -42,8 +42,12 @@ void host_set_map_epoch(struct host *self, uint64_t epoch)
 
 void host_set_level(struct host *self, uint32_t level)
 {
-    if (level > self->level)
-        self->level = level;
+    if (level <= self->level)
+        return;
+    self->level = level;
+    for (struct replica *replica = self->replicas; replica != NULL; replica = replica->next)
+        if (replica->leading)
+            clock__leads(replica);
 }
 
 enum sluice_status host_create(const struct host_options *options, const struct host_env *env, struct host **out)

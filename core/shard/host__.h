@@ -365,6 +365,7 @@ size_t clock__write(struct host *self, uint16_t node, struct peer_clock *out);
 void clock__hear(struct host *self, uint16_t from, const struct pairs_message *message, const struct peer_clock *clock);
 
 /* clock_log.c */
+/* Also when the cluster level rises. */
 void clock__leads(struct replica *self);
 /* Notes whether a write that the leader accepts has an object time in the future. */
 void clock__note_write(struct replica *self, const struct wire_command *command);

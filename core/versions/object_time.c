@@ -1,6 +1,7 @@
 /* Reads by object time. A key's versions stand on its object clock in two runs: those before the first that came with
  * an object time are in order by themselves, and from that one on an index holds them. A walk merges the first run, and
- * of the second what is in memory and what the store has; a read at a time is a walk of one step. */
+ * of the second what is in memory and what the store has; a read at a time is a walk of one step. The late versions of
+ * earlier releases have indexes of their own, which a walk merges too if they count. */
 #include <string.h>
 
 #include "core/base/panic.h"
@@ -23,26 +24,37 @@ struct run {
     bool here;
 };
 
+struct index_runs {
+    struct cold_clock *store; /* NULL: nothing to look for there */
+    struct run hot, cold;
+};
+
 struct walk {
     struct versions *versions;
     struct slice key;
     const struct hot_object *object; /* NULL: none in memory */
-    struct cold_clock *store;        /* NULL: nothing to look for there */
     uint64_t first, last;            /* others are not there */
     uint64_t gone_until;             /* retention may have dropped versions with object times up to this one; 0: none */
     uint64_t indexed_from;           /* the first version that the index may hold */
     uint64_t floor;                  /* the caller has no use for versions before this object time */
     bool reimported;                 /* the versions before `first` do not count */
     bool forward;
-    bool ignores_gone; /* the caller has no use for gone_until */
-    bool delayed;      /* walks the index of delayed versions alone */
+    bool ignores_gone;           /* the caller has no use for gone_until */
+    enum clock_index last_index; /* of those that it merges */
     /* Of a read at one time: its runs may stop at a version that is not there. `search` NULL: steps are not limited. */
     bool point;
     struct versions_search *search;
     bool skips_withdrawn; /* only for a walk backward */
     struct corrections *corrections;
-    struct run plain, hot, cold;
+    struct run plain;
+    struct index_runs indexes[CLOCK_LATE + 1];
+    struct hot_instant passed; /* with CLOCK_LATE, backward: the nearest on-time version behind the walk */
 };
+
+static enum clock_index last_index_at(const struct versions *self, uint64_t known, bool delayed)
+{
+    return versions__counts_late(self, known) ? CLOCK_LATE : delayed ? CLOCK_DELAYED : CLOCK_ON_TIME;
+}
 
 /* Is the version there, and was it, or one before it, given an object time? */
 static enum sluice_status is_indexed(struct walk *self, uint64_t number, bool *out)
@@ -166,27 +178,47 @@ static bool skips(struct walk *self, const struct hot_instant *at, uint64_t skip
     return true;
 }
 
-static void hot_stand(struct walk *self, const struct hot_instant *from)
+static void hot_stand(struct walk *self, enum clock_index index, const struct hot_instant *from)
 {
+    struct run *hot = &self->indexes[index].hot;
     struct hot_instant at = *from;
     for (uint64_t skipped = 0;; skipped++) {
-        self->hot.here =
-            self->object != NULL && hot_clock_seek(self->object, self->delayed, &at, self->forward, &self->hot.at);
-        if (!self->hot.here || !skips(self, &self->hot.at, skipped))
+        hot->here = self->object != NULL && hot_clock_seek(self->object, index, &at, self->forward, &hot->at);
+        if (!hot->here || !skips(self, &hot->at, skipped))
             break;
-        at = (struct hot_instant){self->hot.at.time, self->forward ? self->hot.at.number + 1 : self->hot.at.number - 1};
+        at = (struct hot_instant){hot->at.time, self->forward ? hot->at.number + 1 : hot->at.number - 1};
     }
 }
 
-static void cold_stand(struct walk *self)
+static void cold_stand(struct walk *self, enum clock_index index)
 {
-    struct hot_instant *at = &self->cold.at;
+    struct index_runs *runs = &self->indexes[index];
+    struct hot_instant *at = &runs->cold.at;
     for (uint64_t skipped = 0;; skipped++) {
-        self->cold.here = cold_clock_current(self->store, &at->time, &at->number);
-        if (!self->cold.here || !skips(self, at, skipped))
+        runs->cold.here = cold_clock_current(runs->store, &at->time, &at->number);
+        if (!runs->cold.here || !skips(self, at, skipped))
             break;
-        cold_clock_next(self->store);
+        cold_clock_next(runs->store);
     }
+}
+
+static const struct run *first_of(const struct walk *self, const struct run *one, const struct run *other)
+{
+    return other->here && (one == NULL || is_behind(&one->at, &other->at) == self->forward) ? other : one;
+}
+
+/* Which run is next, among the indexes up to this one; NULL at the end. Memory and the store have the same. */
+static const struct run *current_up_to(const struct walk *self, enum clock_index last)
+{
+    const struct run *next = first_of(self, NULL, &self->plain);
+    for (const struct index_runs *runs = self->indexes; runs <= &self->indexes[last]; runs++)
+        next = first_of(self, first_of(self, next, &runs->hot), &runs->cold);
+    return next;
+}
+
+static const struct run *walk_current(const struct walk *self)
+{
+    return current_up_to(self, self->last_index);
 }
 
 static bool has_searched(const struct walk *self)
@@ -217,7 +249,7 @@ static enum sluice_status open_corrections(struct walk *self, uint64_t known)
     return corrections_create(self->versions, self->key, known, &self->corrections);
 }
 
-static enum sluice_status index_open(struct walk *self, const struct hot_instant *from)
+static enum sluice_status index_open(struct walk *self, enum clock_index index, const struct hot_instant *from)
 {
     struct versions *versions = self->versions;
     if (self->indexed_from > self->last)
@@ -227,17 +259,140 @@ static enum sluice_status index_open(struct walk *self, const struct hot_instant
     uint32_t spared = self->search == NULL ? 0 : self->search->steps / 2;
     if (self->search != NULL)
         self->search->steps -= spared;
-    hot_stand(self, from);
+    hot_stand(self, index, from);
     if (self->search != NULL)
         self->search->steps += spared;
     if (versions->cold == NULL || (self->object != NULL && self->object->first <= self->indexed_from))
         return SLUICE_OK;
-    enum sluice_status status = cold_clock_open(versions->cold, versions->group, self->key, self->delayed, from->time,
-                                                from->number, self->forward, &self->store);
+    enum sluice_status status = cold_clock_open(versions->cold, versions->group, self->key, index, from->time,
+                                                from->number, self->forward, &self->indexes[index].store);
     if (status == SLUICE_OK)
-        cold_stand(self);
+        cold_stand(self, index);
     return status;
 }
+
+static enum sluice_status step_past(struct walk *self, struct hot_instant at)
+{
+    if (self->plain.here && self->plain.at.number == at.number)
+        return plain_next(self);
+    for (enum clock_index index = CLOCK_ON_TIME; index <= self->last_index; index++) {
+        const struct index_runs *runs = &self->indexes[index];
+        const bool in_store = runs->cold.here && runs->cold.at.number == at.number;
+        const bool in_memory = runs->hot.here && runs->hot.at.number == at.number;
+        if (index == CLOCK_ON_TIME && (in_store || in_memory))
+            self->passed = at;
+        if (in_store) {
+            cold_clock_next(runs->store);
+            cold_stand(self, index);
+        }
+        if (in_memory)
+            hot_stand(self, index, &(struct hot_instant){at.time, self->forward ? at.number + 1 : at.number - 1});
+    }
+    return SLUICE_OK;
+}
+
+static enum sluice_status walk_version(const struct walk *self, const struct hot_instant *at, bool with_value,
+                                       struct version *out)
+{
+    enum sluice_status status = SLUICE_NOT_FOUND;
+    for (enum clock_index index = CLOCK_ON_TIME; status == SLUICE_NOT_FOUND && index <= self->last_index; index++)
+        if (self->indexes[index].store != NULL)
+            status = cold_clock_version(self->indexes[index].store, at->number, with_value, out);
+    if (status == SLUICE_NOT_FOUND)
+        status = versions_by_version(self->versions, self->key, at->number, with_value, out);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND ? SLUICE_CORRUPT : status;
+    if (out->object_time == at->time)
+        return SLUICE_OK;
+    version_release(out);
+    return SLUICE_CORRUPT;
+}
+
+/* ---- Late versions ---- */
+
+/* For the on-time version that follows a late one at its time. Only an import could store it at a final time. */
+static bool takes_place_of_late(const struct versions *self, const struct version *next)
+{
+    return !version_is_restated(next) && (next->time < self->late.since || (next->flags & VERSION_RESTORED) != 0);
+}
+
+/* `*out`: this late version does not count. It was imported again, or it only ends a withdrawal. */
+static enum sluice_status check_late(const struct walk *self, const struct hot_instant *late, bool *out)
+{
+    const struct run *on_time = current_up_to(self, CLOCK_ON_TIME);
+    const struct hot_instant next = !self->forward ? self->passed : on_time != NULL ? on_time->at : *late;
+    struct version version;
+    enum sluice_status status = SLUICE_OK;
+    *out = false;
+    if (late->time == WITHDRAWAL_TIME) {
+        status = walk_version(self, late, false, &version);
+        *out = status == SLUICE_OK && (version.flags & VERSION_TOMBSTONE) != 0;
+    } else if (next.time == late->time && next.number > late->number) {
+        status = walk_version(self, &next, false, &version);
+        *out = status == SLUICE_OK && takes_place_of_late(self->versions, &version);
+    } else {
+        return SLUICE_OK;
+    }
+    if (status == SLUICE_OK)
+        version_release(&version);
+    return status;
+}
+
+static enum sluice_status skip_late(struct walk *self)
+{
+    enum sluice_status status = SLUICE_OK;
+    for (bool skipped = self->last_index == CLOCK_LATE; status == SLUICE_OK && skipped && !nowait_missed();) {
+        const struct run *run = walk_current(self);
+        if (run == current_up_to(self, CLOCK_ON_TIME) || !is_there(self, &run->at))
+            break;
+        status = check_late(self, &run->at, &skipped);
+        if (status == SLUICE_OK && skipped)
+            status = step_past(self, run->at);
+    }
+    return status;
+}
+
+/* For a walk backward that begins among the versions of one time. */
+static enum sluice_status find_passed(struct walk *self, const struct hot_instant *from)
+{
+    struct walk ahead = {.versions = self->versions,
+                         .key = self->key,
+                         .first = self->first,
+                         .last = self->last,
+                         .indexed_from = self->indexed_from,
+                         .forward = true};
+    const enum sluice_status status =
+        index_open(&ahead, CLOCK_ON_TIME, &(struct hot_instant){from->time, from->number + 1});
+    const struct run *next = walk_current(&ahead);
+    if (next != NULL)
+        self->passed = next->at;
+    const enum sluice_status closed = cold_clock_close(ahead.indexes[CLOCK_ON_TIME].store);
+    return status != SLUICE_OK ? status : closed;
+}
+
+/* Most reads concern the time after the late versions, and do not look for them. */
+static bool ends_after_late(const struct walk *self, const struct hot_instant *from)
+{
+    const uint64_t until = self->versions->late.until;
+    const struct run *found = current_up_to(self, CLOCK_ON_TIME);
+    if (self->point && self->corrections == NULL && found != NULL && is_there(self, &found->at))
+        return found->at.time >= until;
+    return (self->forward ? from->time : self->floor) >= until;
+}
+
+static enum sluice_status open_indexes(struct walk *self, const struct hot_instant *from)
+{
+    enum sluice_status status = index_open(self, CLOCK_ON_TIME, from);
+    if (self->last_index == CLOCK_LATE && ends_after_late(self, from))
+        self->last_index = CLOCK_ON_TIME;
+    for (enum clock_index index = CLOCK_DELAYED; status == SLUICE_OK && index <= self->last_index; index++)
+        status = index_open(self, index, from);
+    if (status == SLUICE_OK && self->last_index == CLOCK_LATE && !self->forward && from->number != UINT64_MAX)
+        status = find_passed(self, from);
+    return status == SLUICE_OK ? skip_late(self) : status;
+}
+
+/* ---- Walks ---- */
 
 /* No rule has reached this oldest version, so nothing before it was removed, unless the key was removed altogether. */
 static bool is_new_key(const struct walk *self, const struct version *oldest)
@@ -305,59 +460,34 @@ static enum sluice_status walk_open(struct walk *self, struct hot_instant start,
         status = plain_open(self, from);
     if (status == SLUICE_OK)
         status = plain_skip_withdrawn(self);
-    return status == SLUICE_OK ? index_open(self, from) : status;
-}
-
-/* Which run is next; NULL at the end. What is in memory and in the store is the same. */
-static const struct run *walk_current(const struct walk *self)
-{
-    const struct run *const runs[] = {&self->plain, &self->hot, &self->cold};
-    const struct run *next = NULL;
-    for (int i = 0; i < 3; i++)
-        if (runs[i]->here && (next == NULL || is_behind(&next->at, &runs[i]->at) == self->forward))
-            next = runs[i];
-    return next;
+    return status == SLUICE_OK ? open_indexes(self, from) : status;
 }
 
 static enum sluice_status walk_next(struct walk *self, struct hot_instant from)
 {
-    if (self->plain.here && self->plain.at.number == from.number)
-        return plain_next(self);
-    if (self->cold.here && self->cold.at.number == from.number) {
-        cold_clock_next(self->store);
-        cold_stand(self);
-    }
-    if (self->hot.here && self->hot.at.number == from.number) {
-        from.number = self->forward ? from.number + 1 : from.number - 1;
-        hot_stand(self, &from);
-    }
-    return SLUICE_OK;
-}
-
-static enum sluice_status walk_version(const struct walk *self, const struct hot_instant *at, bool with_value,
-                                       struct version *out)
-{
-    enum sluice_status status =
-        self->store == NULL ? SLUICE_NOT_FOUND : cold_clock_version(self->store, at->number, with_value, out);
-    if (status == SLUICE_NOT_FOUND)
-        status = versions_by_version(self->versions, self->key, at->number, with_value, out);
-    if (status != SLUICE_OK)
-        return status == SLUICE_NOT_FOUND ? SLUICE_CORRUPT : status;
-    if (out->object_time == at->time)
-        return SLUICE_OK;
-    version_release(out);
-    return SLUICE_CORRUPT;
+    const enum sluice_status status = step_past(self, from);
+    return status == SLUICE_OK ? skip_late(self) : status;
 }
 
 static enum sluice_status walk_close(const struct walk *self, enum sluice_status status)
 {
-    enum sluice_status closed = cold_clock_close(self->store);
+    enum sluice_status closed = SLUICE_OK;
+    for (enum clock_index index = CLOCK_ON_TIME; index <= self->last_index; index++) {
+        const enum sluice_status own = cold_clock_close(self->indexes[index].store);
+        closed = closed != SLUICE_OK ? closed : own;
+    }
     corrections_destroy(self->corrections);
     if (nowait_missed()) /* the store's run may only seem to have ended */
         return SLUICE_AGAIN;
     bool rests_on_it = status == SLUICE_OK || status == SLUICE_NOT_FOUND ||
                        (status == SLUICE_AGAIN && self->search != NULL && self->search->stopped);
     return rests_on_it && closed != SLUICE_OK ? closed : status;
+}
+
+void versions_set_late(struct versions *self, struct versions_late late)
+{
+    self->late = late;
+    ties__forget(self);
 }
 
 void versions_search_with(struct versions *self, struct versions_search *search)
@@ -393,6 +523,8 @@ static enum sluice_status pass_retracted(struct walk *self, bool with_value, str
             status = walk_next(self, walk_current(self)->at);
         if (status == SLUICE_OK)
             status = plain_skip_withdrawn(self);
+        if (status == SLUICE_OK)
+            status = skip_late(self);
         if (status != SLUICE_OK || nowait_missed())
             return status != SLUICE_OK ? status : SLUICE_AGAIN;
         const struct run *next = walk_current(self);
@@ -414,11 +546,12 @@ static enum sluice_status pass_retracted(struct walk *self, bool with_value, str
 }
 
 static enum sluice_status read_point(struct versions *self, struct slice key, uint64_t time, uint64_t known,
-                                     bool with_value, struct version *out)
+                                     bool delayed, bool with_value, struct version *out)
 {
     const struct hot_instant from = {time, UINT64_MAX};
     struct walk walk = {.versions = self,
                         .key = key,
+                        .last_index = last_index_at(self, known, delayed),
                         .point = true,
                         .skips_withdrawn = true,
                         .search = known == UINT64_MAX ? NULL : self->search};
@@ -453,58 +586,26 @@ static enum sluice_status read_point(struct versions *self, struct slice key, ui
 enum sluice_status versions_by_object_time(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                            bool with_value, struct version *out)
 {
-    const enum sluice_status status = read_point(self, key, time, known, with_value, out);
-    return status == SLUICE_GONE ? coverage__read(self, key, time, known, with_value, out) : status;
-}
-
-/* The last delayed version up to `time`, if it lies behind `after`, and no removed version can. */
-static enum sluice_status read_delayed(struct versions *self, struct slice key, uint64_t time, uint64_t known,
-                                       struct hot_instant after, bool with_value, struct version *out)
-{
-    struct versions_search search = {.steps = UINT32_MAX};
-    struct walk walk = {
-        .versions = self, .key = key, .floor = after.time, .delayed = true, .skips_withdrawn = true, .search = &search};
-    enum sluice_status status = walk_open(&walk, (struct hot_instant){time, UINT64_MAX}, time, known);
-    const struct run *last = walk_current(&walk);
-    if (status == SLUICE_GONE ||
-        (status == SLUICE_OK && (last == NULL || !is_there(&walk, &last->at) || !is_behind(&last->at, &after) ||
-                                 (after.number == 0 && last->at.time < walk.gone_until))))
-        status = SLUICE_NOT_FOUND;
-    if (status == SLUICE_OK && !nowait_missed())
-        status = walk_version(&walk, &last->at, with_value, out);
-    else if (status == SLUICE_OK)
-        status = SLUICE_AGAIN;
-    const bool found = status == SLUICE_OK;
-    status = walk_close(&walk, status);
-    if (found && status != SLUICE_OK)
-        version_release(out);
-    return status;
+    const enum sluice_status status = read_point(self, key, time, known, false, with_value, out);
+    return status == SLUICE_GONE ? coverage__read(self, key, time, known, false, with_value, out) : status;
 }
 
 enum sluice_status versions_joined_at(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                       bool with_value, struct version *out)
 {
-    struct version delayed;
-    const enum sluice_status status = versions_by_object_time(self, key, time, known, with_value, out);
-    if (status != SLUICE_OK && status != SLUICE_NOT_FOUND && status != SLUICE_GONE)
-        return status;
-    const struct hot_instant after = {status == SLUICE_OK ? out->object_time : 0,
-                                      status == SLUICE_OK ? out->version : 0};
-    const enum sluice_status later = read_delayed(self, key, time, known, after, with_value, &delayed);
-    if (later == SLUICE_NOT_FOUND)
-        return status;
-    if (status == SLUICE_OK)
-        version_release(out);
-    if (later == SLUICE_OK)
-        *out = delayed;
-    return later;
+    const enum sluice_status status = read_point(self, key, time, known, true, with_value, out);
+    return status == SLUICE_GONE ? coverage__read(self, key, time, known, true, with_value, out) : status;
 }
 
 enum sluice_status coverage__nearest(struct versions *self, struct slice key, uint64_t time, uint64_t known,
-                                     uint64_t *number, uint64_t *found)
+                                     bool delayed, uint64_t *number, uint64_t *found)
 {
     struct versions_search search = {.steps = NEAREST_STEPS};
-    struct walk walk = {.versions = self, .key = key, .skips_withdrawn = true, .search = &search};
+    struct walk walk = {.versions = self,
+                        .key = key,
+                        .last_index = last_index_at(self, known, delayed),
+                        .skips_withdrawn = true,
+                        .search = &search};
     const enum sluice_status status = walk_open(&walk, (struct hot_instant){time, UINT64_MAX}, time, known);
     const struct run *nearest = walk_current(&walk);
     if (status != SLUICE_OK || nearest == NULL || !is_there(&walk, &nearest->at))
@@ -527,7 +628,7 @@ enum sluice_status order__reach(struct versions *self, struct slice key, uint64_
     return walk_close(&walk, status);
 }
 
-/* No version of the key, kept or removed, is on the object clock after `*out`. */
+/* No version of the key that came on time, kept or removed, is on the object clock after `*out`. */
 static enum sluice_status highest_time(struct versions *self, struct slice key, uint64_t *out)
 {
     struct walk walk = {.versions = self, .key = key, .point = true};
@@ -580,10 +681,13 @@ enum sluice_status versions_mark_order(struct versions *self, const struct versi
     return status;
 }
 
-enum sluice_status ties__times_from(struct versions *self, struct slice key, uint64_t from, uint32_t limit,
-                                    uint64_t *times, uint32_t *count)
+enum sluice_status ties__times_from(struct versions *self, struct slice key, uint64_t from, bool on_time,
+                                    uint32_t limit, uint64_t *times, uint32_t *count)
 {
-    struct walk walk = {.versions = self, .key = key, .forward = true};
+    struct walk walk = {.versions = self,
+                        .key = key,
+                        .forward = true,
+                        .last_index = on_time ? CLOCK_ON_TIME : last_index_at(self, UINT64_MAX, false)};
     enum sluice_status status = walk_open(&walk, (struct hot_instant){from, 0}, UINT64_MAX, UINT64_MAX);
     *count = 0;
     for (const struct run *run; status == SLUICE_OK && *count < limit && (run = walk_current(&walk)) != NULL;) {
@@ -596,7 +700,8 @@ enum sluice_status ties__times_from(struct versions *self, struct slice key, uin
 enum sluice_status ties__walk(struct versions *self, struct slice key, uint64_t time, uint32_t limit, uint32_t *out)
 {
     *out = 0;
-    struct walk walk = {.versions = self, .key = key, .floor = time};
+    struct walk walk = {
+        .versions = self, .key = key, .floor = time, .last_index = last_index_at(self, UINT64_MAX, false)};
     enum sluice_status status = walk_open(&walk, (struct hot_instant){time, UINT64_MAX}, time, UINT64_MAX);
     for (const struct run *run;
          status == SLUICE_OK && *out < limit && (run = walk_current(&walk)) != NULL && run->at.time == time; ++*out)
@@ -604,27 +709,21 @@ enum sluice_status ties__walk(struct versions *self, struct slice key, uint64_t 
     return walk_close(&walk, status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status);
 }
 
-/* Which of two walks is next; NULL: both have ended. */
-static struct walk *next_of(struct walk *one, struct walk *other)
+static uint64_t before_run(const struct run *run, uint64_t time)
 {
-    const struct run *a = walk_current(one), *b = walk_current(other);
-    if (a == NULL || b == NULL)
-        return a != NULL ? one : b != NULL ? other : NULL;
-    return is_behind(&a->at, &b->at) == one->forward ? other : one;
+    return run->here && run->at.time < time ? run->at.time : time;
 }
 
 /* Visits the store's versions up to the next one of any other run, which spares them the merge and a copy. */
-static bool visit_run(struct walk *self, const struct walk *delayed, const struct versions_timeline *span,
-                      versions_visit visit, void *arg)
+static bool visit_run(struct walk *self, const struct versions_timeline *span, versions_visit visit, void *arg)
 {
-    const struct run *const others[] = {&self->plain, &self->hot, &delayed->hot, &delayed->cold};
+    const struct index_runs *on_time = &self->indexes[CLOCK_ON_TIME];
     const struct versions_span kept = {.version_from = self->first, .version_to = self->last, .values = span->values};
-    uint64_t before = span->to;
-    for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
-        if (others[i]->here && others[i]->at.time < before)
-            before = others[i]->at.time;
-    const bool more = cold_clock_visit_run(self->store, &kept, before, visit, arg);
-    cold_stand(self);
+    uint64_t before = before_run(&self->plain, before_run(&on_time->hot, span->to));
+    for (const struct index_runs *runs = on_time + 1; runs <= &self->indexes[self->last_index]; runs++)
+        before = before_run(&runs->hot, before_run(&runs->cold, before));
+    const bool more = cold_clock_visit_run(on_time->store, &kept, before, visit, arg);
+    cold_stand(self, CLOCK_ON_TIME);
     return more;
 }
 
@@ -632,31 +731,23 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
                                            const struct versions_timeline *span, versions_visit visit, void *arg)
 {
     bool forward = !span->descending, more = span->from <= span->to;
+    const uint64_t known = span->known != 0 ? span->known : UINT64_MAX;
     struct walk walk = {.versions = self, .key = key, .forward = forward};
+    walk.last_index = span->on_time ? CLOCK_ON_TIME : last_index_at(self, known, span->delayed);
     walk.ignores_gone = span->retained || span->from == 0;
     struct hot_instant from = {forward ? span->from : span->to, forward ? 0 : UINT64_MAX};
     if (span->behind != 0)
         from.number = forward ? span->behind + 1 : span->behind - 1;
     enum sluice_status status = walk_open(&walk, from, span->to, UINT64_MAX);
-    struct walk delayed = {.versions = self,
-                           .key = key,
-                           .first = walk.first,
-                           .last = walk.last,
-                           .indexed_from = walk.indexed_from,
-                           .forward = forward,
-                           .delayed = true};
-    struct walk *next;
-    if (status == SLUICE_OK && span->delayed)
-        status = index_open(&delayed, &from);
+    const struct run *next;
     /* Whoever names where to begin, or goes on behind a version, hears it where something from there on has gone. */
     bool begins = !span->retained && span->from > 0 && (span->behind == 0 || span->descending);
     if (status == SLUICE_OK && !span->retained && span->behind != 0 && span->behind < walk.first)
         status = SLUICE_GONE;
     if (status == SLUICE_OK && walk.first > 1 && begins && span->from <= walk.gone_until)
-        status = coverage__check(self, key, span->from, span->to < walk.gone_until ? span->to : walk.gone_until,
-                                 span->known != 0 ? span->known : UINT64_MAX);
-    while (status == SLUICE_OK && more && !nowait_missed() && (next = next_of(&walk, &delayed)) != NULL) {
-        const struct hot_instant at = walk_current(next)->at;
+        status = coverage__check(self, key, span->from, span->to < walk.gone_until ? span->to : walk.gone_until, known);
+    while (status == SLUICE_OK && more && !nowait_missed() && (next = walk_current(&walk)) != NULL) {
+        const struct hot_instant at = next->at;
         struct version version;
         if (at.time < span->from || at.time > span->to)
             break;
@@ -665,10 +756,37 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
             break;
         more = visit(arg, &version);
         version_release(&version);
-        status = walk_next(next, at);
-        if (status == SLUICE_OK && more && forward && walk.cold.here && !nowait_missed())
-            more = visit_run(&walk, &delayed, span, visit, arg);
+        status = step_past(&walk, at);
+        if (status == SLUICE_OK && more && forward && walk.indexes[CLOCK_ON_TIME].cold.here && !nowait_missed())
+            more = visit_run(&walk, span, visit, arg);
+        if (status == SLUICE_OK && more)
+            status = skip_late(&walk);
     }
-    status = walk_close(&delayed, walk_close(&walk, status));
+    status = walk_close(&walk, status);
     return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+}
+
+struct import_search {
+    const struct versions *versions;
+    bool found;
+};
+
+static bool note_import(void *arg, const struct version *next)
+{
+    struct import_search *self = arg;
+    self->found = takes_place_of_late(self->versions, next);
+    return false;
+}
+
+enum sluice_status versions_imported_again(struct versions *self, const struct version *late, uint64_t known, bool *out)
+{
+    const struct versions_timeline span = {
+        .from = late->object_time, .to = late->object_time, .behind = late->version, .on_time = true, .retained = true};
+    struct import_search search = {.versions = self};
+    const enum sluice_status status =
+        versions__counts_late(self, known)
+            ? versions_object_history(self, (struct slice){late->key, late->key_size}, &span, note_import, &search)
+            : SLUICE_OK;
+    *out = search.found;
+    return status == SLUICE_GONE ? SLUICE_OK : status;
 }

@@ -5,6 +5,7 @@
 #include "core/base/log/log.h"
 #include "core/base/panic.h"
 #include "core/versions/memory.h"
+#include "core/versions/readings/withdrawals.h"
 #include "core/versions/usage/meter.h"
 #include "core/versions/versions__.h"
 
@@ -77,6 +78,7 @@ void versions_destroy(struct versions *self)
     free(self->ties);
     free(self->currents);
     free(self->replaced);
+    withdrawals_forget(self);
     free(self);
 }
 

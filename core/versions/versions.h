@@ -21,7 +21,7 @@ struct store;
 /* Flags of a version. hot.h has its own use for the bits 64 and 128. */
 #define VERSION_TOMBSTONE 1u
 #define VERSION_DELTA     2u /* it builds on the version before it, which must stay as long as this one does */
-#define VERSION_LATE      8u /* its object time was too long ago when it was ordered: it is not on the object clock */
+#define VERSION_LATE      8u /* below cluster level 8: its object time was final already; see struct versions_late */
 /* This version, or one before it of the same key, came with an object time: from there on a key's versions are found by
  * object time through an index of their own. Those before are in order by themselves, and cost nothing. */
 #define VERSION_OBJECT_TIME 16u
@@ -36,8 +36,8 @@ struct store;
 /* From cluster level 5, VERSION_TIED without VERSION_IN_ORDER: the key was purged or removed altogether, and this
  * version begins to write its past again. Reads by object time no longer take the removed versions into account. */
 #define VERSION_REIMPORTED VERSION_TIED
-/* From cluster level 5, both bits: a lambda's result that is late only because its pipeline lagged. Such versions have
- * a second index by object time, which windows read. */
+/* From cluster level 5, both bits: a lambda's result that is late only because its pipeline lagged. Lambdas see it
+ * before the other late versions count. */
 #define VERSION_DELAYED (VERSION_LATE | VERSION_IN_ORDER)
 /* From cluster level 6: this version, or an earlier one of the key, is a correction (corrections.h). */
 #define VERSION_CORRECTED 64u
@@ -76,7 +76,15 @@ static inline bool version_is_delayed(uint32_t flags)
 /* Is a version with these flags in an index by object time? */
 static inline bool version_is_clocked(uint32_t flags)
 {
-    return (flags & (VERSION_OBJECT_TIME | VERSION_LATE)) == VERSION_OBJECT_TIME || version_is_delayed(flags);
+    return (flags & (VERSION_OBJECT_TIME | VERSION_LATE)) != 0;
+}
+
+/* Those indexes. A read takes the first one, the first two, or all. */
+enum clock_index : uint8_t { CLOCK_ON_TIME, CLOCK_DELAYED, CLOCK_LATE };
+
+static inline enum clock_index version_clock_index(uint32_t flags)
+{
+    return (flags & VERSION_LATE) == 0 ? CLOCK_ON_TIME : version_is_delayed(flags) ? CLOCK_DELAYED : CLOCK_LATE;
 }
 
 /* One version of one object. Borrowed views into `owner` (one reference held by whoever holds the struct; NULL when all
@@ -226,6 +234,13 @@ struct versions_ahead {
     } classes[VERSIONS_AHEAD_CLASSES];
 };
 void versions_set_ahead(struct versions *self, const struct versions_ahead *ahead);
+/* Late versions are on the object clock as known from `since` on, unless they were imported again before that. Stored
+ * in a fact: the layout is frozen. */
+struct versions_late {
+    uint64_t since; /* 0: they do not count yet, or the shard has none */
+    uint64_t until; /* their object times are below this */
+};
+void versions_set_late(struct versions *self, struct versions_late late);
 /* Adds a rule; those that it makes needless go. */
 void versions_retention_rule(struct versions_retention *self, uint64_t time, uint64_t keep);
 /* What once was dropped stays so: a rule goes only where another one drops all that it did, and holds are of times at
@@ -276,12 +291,12 @@ struct versions_span {
 enum sluice_status versions_history(struct versions *self, struct slice key, const struct versions_span *span,
                                     versions_visit visit, void *arg) SLUICE_MUST_CHECK;
 /* The object clock shows a key as its sensor saw it: at a time it stands at the version with the highest object time up
- * to then, of several at the highest number. Late versions are not on it, tombstones are; a version without an object
- * time has its platform time. `known`: as it was known at that platform time (UINT64_MAX: now); that costs a step for
- * each version that came since and belongs before `time`. */
+ * to then, of several at the highest number. Tombstones are on it too; a version without an object time has its
+ * platform time. `known`: as it was known at that platform time (UINT64_MAX: now); that costs a step for each version
+ * that came since and belongs before `time`. */
 enum sluice_status versions_by_object_time(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                            bool with_value, struct version *out) SLUICE_MUST_CHECK;
-/* The same, if the versions with VERSION_DELAYED were on the object clock too. */
+/* The same, with the versions that have VERSION_DELAYED even if late versions do not count. */
 enum sluice_status versions_joined_at(struct versions *self, struct slice key, uint64_t time, uint64_t known,
                                       bool with_value, struct version *out) SLUICE_MUST_CHECK;
 /* Adds VERSION_IN_ORDER, VERSION_TIED or VERSION_REIMPORTED to a version that is about to follow `latest` (number 0:
@@ -302,8 +317,9 @@ struct versions_timeline {
     uint64_t from, to; /* object times, inclusive */
     /* Goes on behind this version: the walk's first object time is its own (`from`, or descending `to`). 0: begins. */
     uint64_t behind;
-    uint64_t known; /* not 0: later commits do not make up for removed versions */
-    bool delayed;   /* includes versions with VERSION_DELAYED */
+    uint64_t known; /* not 0: says whether late versions count, and later commits do not make up for removed ones */
+    bool delayed;   /* as versions_joined_at */
+    bool on_time;   /* without any late version */
     bool retained;  /* visits what is left of the span, instead of GONE */
     bool descending;
     bool values;

@@ -80,12 +80,13 @@ struct versions {
     uint64_t hot_bytes_max;
     struct versions_cache *cache; /* NULL: hot_bytes_max holds */
     struct trash *trash;
-    struct meter *meters;           /* see meter.h */
-    struct ties_range *ties;        /* see ties.c; NULL: no bulk write has needed it */
-    struct current_slot *currents;  /* see current.c; NULL: no long import has needed it */
-    struct replaced_slot *replaced; /* see replaced.c; NULL: no scan has needed it */
-    struct versions_search *search; /* see versions_search_with; NULL: none */
-    uint64_t cached;                /* what of it this shard is known to have */
+    struct meter *meters;             /* see meter.h */
+    struct ties_range *ties;          /* see ties.c; NULL: no bulk write has needed it */
+    struct current_slot *currents;    /* see current.c; NULL: no long import has needed it */
+    struct replaced_slot *replaced;   /* see replaced.c; NULL: no scan has needed it */
+    struct withdrawals **withdrawals; /* see withdrawals.c; NULL: no key has had many */
+    struct versions_search *search;   /* see versions_search_with; NULL: none */
+    uint64_t cached;                  /* what of it this shard is known to have */
     uint64_t epoch;
     uint32_t group;
     /* A snapshot that is being taken in: everything up to `position` has come. Beyond `held` the store has nothing: an
@@ -102,6 +103,7 @@ struct versions {
     struct versions_retention retention; /* of scope 0; a key has versions__rules */
     struct versions__scopes scopes;
     struct versions_ahead ahead;
+    struct versions_late late;
     uint64_t retained;   /* how often it was said */
     uint64_t whole_from; /* from this revision on nothing has gone */
     /* See versions_cutoff_revision. The next one replaces the entry `next`; time 0: unused. */
@@ -170,6 +172,10 @@ uint64_t versions__purged_until(const struct versions_retention *retention);
 static inline const struct versions_retention *versions__rules(const struct versions *self, struct slice key)
 {
     return self->scopes.count == 0 ? &self->retention : versions_scope_rules(self, versions_scope_of(self, key));
+}
+static inline bool versions__counts_late(const struct versions *self, uint64_t known)
+{
+    return self->late.since != 0 && known >= self->late.since;
 }
 /* May what was there at this time have gone, in any scope? */
 static inline bool versions__old(const struct versions *self, uint64_t time)

@@ -67,7 +67,6 @@ static enum sluice_status pack_series(const struct sluice_object *series, const 
     const size_t size = series_step_size(request->increase);
     struct bytes packed = {0};
     message.incomplete = series->lost;
-    message.late = series->version;
     enum sluice_status status = protowire_append_field(&packed, FIELD_KEY, series->key, series->key_size);
     if (status == SLUICE_OK && request->states)
         status = pack_states(series->data, series->data_size / sizeof(struct sluice_state_time), &packed);
@@ -91,7 +90,6 @@ static void done(void *arg, const struct sluice_answer *answer)
         rpc_fail_answer(arg, answer);
         return;
     }
-    times_warn_if_left_out(&self->call, answer);
     response.at_ns = (int64_t)answer->at_ns;
     response.cursor = (char *)answer->cursor;
     response.closed = answer->fixed;

@@ -128,21 +128,6 @@ void times_warn_if_late(struct service_call *call, const struct sluice_answer *a
     add_warning(call, text);
 }
 
-void times_warn_if_left_out(struct service_call *call, const struct sluice_answer *answer)
-{
-    char text[WARNING_BYTES];
-    unsigned long long count = 0;
-    for (size_t i = 0; i < answer->object_count; i++)
-        count += answer->objects[i].version;
-    if (count == 0)
-        return;
-    (void)snprintf(
-        text, sizeof(text),
-        "the aggregate leaves out %llu late reading%s from before 0.8.0; import them again to make them count", count,
-        count == 1 ? "" : "s");
-    add_warning(call, text);
-}
-
 bool times_precedes_restore(const struct service_call *call, const struct sluice_object *object)
 {
     const struct map *map = sluice__map(call->service->client);

@@ -29,8 +29,6 @@ bool times_convert(struct service_call *call, const char *name, struct timestamp
 bool times_convert_snapshot(struct service_call *call, struct timestamp time, struct sluice_snapshot *snapshot);
 /* Adds a warning to the call if one of the versions that it has written is late. */
 void times_warn_if_late(struct service_call *call, const struct sluice_answer *answer);
-/* The same if a page of aggregates leaves late readings out. */
-void times_warn_if_left_out(struct service_call *call, const struct sluice_answer *answer);
 
 /* Did a restore bring this version? Only those of a copy of versions are marked. It refuses nothing. */
 bool times_precedes_restore(const struct service_call *call, const struct sluice_object *object);

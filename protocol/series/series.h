@@ -24,11 +24,7 @@ _Static_assert(sizeof(struct series_position) == 104, "frozen layout");
 #define SERIES_TIMES_ONLY 1U
 #define SERIES_DELAYED    2U     /* by event time: with the results of lambdas that lagged */
 #define SERIES_DETECTIONS 0x100U /* the reply has the events of detections.h, and step_ns is their longest pause */
-/* Instead of steps, count in position.open.count the late readings that the aggregate by event time leaves out. They
- * have no index, so the scan goes by commit timestamp. Behind the range it visits only the next SERIES_LATE_REACH
- * versions, which is where an outage's backlog lies, and the key's newest SERIES_LATE_REACH. */
-#define SERIES_LATE       0x200U
-#define SERIES_LATE_REACH 5000U
+#define SERIES_LATE       0x200U /* 0.7.0 counts the late readings that an aggregate leaves out; the reply is empty */
 /* Instead of steps, a record with the state's name for the slice's first state and for each change. A delete has an
  * empty name. The lookback of the tail finds the state at from_ns. */
 #define SERIES_STATES 0x400U
@@ -62,7 +58,7 @@ _Static_assert(sizeof(struct sluice_state_time) == 144, "frozen layout");
 
 struct series_request {
     struct series_position position;
-    uint64_t step_ns, origin_ns; /* detections with an origin: only of late versions that were committed since then */
+    uint64_t step_ns, origin_ns; /* detections with an origin are empty, as with SERIES_LATE */
     uint64_t from_ns;            /* earlier versions are ignored; unlike the query's time_from, it never causes GONE */
     uint64_t flags;
     char member[SLUICE_MEMBER_BYTES_MAX + 1];

@@ -56,12 +56,11 @@ struct step_options {
     struct step_run (*find_run)(const struct calendar *calendar, uint64_t time_ns);
     struct calendar calendar;
     enum counter_resets resets;
-    bool has_resets;  /* the caller has chosen them, so nodes that know no choice will not do */
-    bool increase;    /* each struct sluice_step is followed by a struct counter_tally */
-    bool counts_late; /* an object's `version` is the number of late readings that the steps leave out */
-    bool states;      /* struct sluice_state_time instead of steps */
-    bool values;      /* the records of SERIES_VALUES instead of steps, whose length does not matter */
-    bool detections;  /* the events of detections.h instead of steps; step_ns is their longest pause */
+    bool has_resets; /* the caller has chosen them, so nodes that know no choice will not do */
+    bool increase;   /* each struct sluice_step is followed by a struct counter_tally */
+    bool states;     /* struct sluice_state_time instead of steps */
+    bool values;     /* the records of SERIES_VALUES instead of steps, whose length does not matter */
+    bool detections; /* the events of detections.h instead of steps; step_ns is their longest pause */
 };
 
 /* `text` may be NULL. Returns NULL, or a static message. */

@@ -100,6 +100,7 @@ struct machine {
     uint8_t order;     /* enum machine_order */
     uint8_t imports;   /* enum machine_imports */
     struct versions_ahead ahead;
+    struct versions_late late;
     struct idempotency_clock dedup;
     struct machine_timing timing, *shared_timings;
     size_t shared_timing_count;
@@ -272,6 +273,9 @@ void machine__clock_apply(struct machine *self, const struct entry *entry, const
 bool machine__clock_load(struct machine *self, struct slice name, struct slice value, enum sluice_status *status);
 /* An entry's time as idempotency records age by it: without the recent clock steps. */
 uint64_t machine__expiry_time(const struct machine *self, uint64_t time);
+/* The entry has restored these versions, of which some may be late. */
+void machine__late_restore(struct machine *self, const struct entry *entry, const struct version *made, uint32_t count,
+                           struct facts *facts);
 /* Notes the leads of the versions that a restore has left out. */
 void machine__ahead_restore(struct machine *self, const struct wire_command *command, struct facts *facts);
 /* The VERSION_AHEAD bits of a version that follows `latest`. */

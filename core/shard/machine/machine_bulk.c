@@ -50,7 +50,7 @@ bool machine__withdrawal_holds(const struct wire_operation *operation, const str
 static bool appends(const struct machine *self, const struct version *latest, const struct version *next)
 {
     const bool is_newest = version_is_in_order(latest->flags) || version_is_reimported(latest->flags);
-    return self->timing.fact.lateness.since == 0 && self->shared_timing_count == 0 &&
+    return self->timing.fact.lateness.since == 0 && self->shared_timing_count == 0 && self->late.since == 0 &&
            next->object_time > latest->object_time && next->object_time != WITHDRAWAL_TIME &&
            (latest->version == 0 || (next->version == latest->version + 1 && is_newest));
 }
@@ -114,9 +114,9 @@ static enum sluice_status check_time_taken(const struct machine *self, const str
     const uint32_t allowed = bulk_condition_of(put).ties;
     uint32_t ties = 0;
     enum sluice_status status = SLUICE_OK;
-    if ((put->flags & WIRE_OBJECT_TIME) != 0)
+    if ((put->flags & WIRE_OBJECT_TIME) != 0 && !(self->order == ORDER_COUNTS_LATE && machine__withdraws(self, put)))
         status = versions_count_ties(self->versions, key, put->object_time, allowed + 1, &ties);
-    /* Withdrawals are no readings, and this condition limits their number. */
+    /* Withdrawals are no readings. Before ORDER_COUNTS_LATE, this condition limits their number. */
     if (status == SLUICE_OK && ties > allowed &&
         (bulk_condition_of(put).guarded || self->imports >= IMPORTS_BACKDATED) && !machine__withdraws(self, put))
         status = versions_count_readings(self->versions, key, put->object_time, allowed + 1, &ties);

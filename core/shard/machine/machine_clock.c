@@ -6,16 +6,18 @@
 #include "core/base/clock.h"
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_order.h"
+#include "core/shard/machine/machine_timing.h"
 #include "protocol/backup/restored_order.h"
 
 #define CLOCK_FACT 'K'
 #define AHEAD_FACT 'A'
 #define ORDER_FACT 'Q'
+#define LATE_FACT  'q'
 /* A class's range is extended by this much, so that a sensor whose clock is ahead does not change the fact with each
  * put. */
 #define AHEAD_SLACK_NS NS_PER_S
 
-_Static_assert(sizeof(struct versions_ahead) == 1024, "frozen layout");
+_Static_assert(sizeof(struct versions_ahead) == 1024 && sizeof(struct versions_late) == 16, "frozen layout");
 _Static_assert(WIRE_OPERATIONS_MAX <= 1024, "a version in memory has ten bits for its operation, beside its class");
 
 uint64_t machine_steps_noted(const struct machine *self)
@@ -32,6 +34,30 @@ static enum machine_order order_named(const struct wire_operation_view *view)
                                                                                   : ORDER_UNTRACKED;
 }
 
+bool machine_may_hide_late(const struct machine *self)
+{
+    const bool is_in_use = self->restorable_until == 0;
+    return self->order != ORDER_COUNTS_LATE &&
+           ((is_in_use && machine_may_have_late(self)) || self->restored.first != 0 || self->restored.cut != 0);
+}
+
+static void count_late(struct machine *self, const struct entry *entry, struct facts *facts)
+{
+    self->late = (struct versions_late){.since = self->late.since ?: entry->time, .until = entry->time};
+    facts__add(facts, &(char){LATE_FACT}, 1, &self->late, sizeof(self->late));
+    versions_set_late(self->versions, self->late);
+}
+
+void machine__late_restore(struct machine *self, const struct entry *entry, const struct version *made, uint32_t count,
+                           struct facts *facts)
+{
+    uint32_t flags = 0;
+    for (uint32_t i = 0; i < count; i++)
+        flags |= made[i].flags;
+    if (self->order == ORDER_COUNTS_LATE && (flags & VERSION_LATE) != 0)
+        count_late(self, entry, facts);
+}
+
 void machine__clock_apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
                           struct facts *facts)
 {
@@ -39,6 +65,8 @@ void machine__clock_apply(struct machine *self, const struct entry *entry, const
     size_t offset = 0;
     bool valid = wire_operation_next(command, &offset, &view);
     const enum machine_order order = valid ? order_named(&view) : ORDER_UNTRACKED;
+    if (order == ORDER_COUNTS_LATE && machine_may_hide_late(self))
+        count_late(self, entry, facts);
     if (order != ORDER_UNTRACKED) {
         self->order = MAX(self->order, order);
         facts__add(facts, &(char){ORDER_FACT}, 1, &self->order, sizeof(self->order));
@@ -52,13 +80,15 @@ void machine__clock_apply(struct machine *self, const struct entry *entry, const
 bool machine__clock_load(struct machine *self, struct slice name, struct slice value, enum sluice_status *status)
 {
     char letter = *(const char *)name.data;
-    if (name.size != 1 || (letter != CLOCK_FACT && letter != AHEAD_FACT && letter != ORDER_FACT))
+    if (name.size != 1 || (letter != CLOCK_FACT && letter != AHEAD_FACT && letter != ORDER_FACT && letter != LATE_FACT))
         return false;
     self->tracks_ahead = true;
     if (letter == CLOCK_FACT && value.size == sizeof(self->clock))
         memcpy(&self->clock, value.data, value.size);
     else if (letter == AHEAD_FACT && value.size == sizeof(self->ahead))
         memcpy(&self->ahead, value.data, value.size);
+    else if (letter == LATE_FACT && value.size == sizeof(self->late))
+        memcpy(&self->late, value.data, value.size);
     else if (letter == ORDER_FACT && value.size == 1)
         self->order = *(const uint8_t *)value.data;
     else

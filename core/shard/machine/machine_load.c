@@ -161,6 +161,7 @@ enum sluice_status machine_create(struct versions *versions, struct machine **ou
     }
     machine__retain(self);
     versions_set_ahead(versions, &self->ahead);
+    versions_set_late(versions, self->late);
     *out = self;
     return SLUICE_OK;
 }

@@ -14,10 +14,12 @@
 enum machine_order : uint8_t {
     ORDER_UNTRACKED,
     ORDER_TRACKED,     /* versions get VERSION_IN_ORDER, VERSION_TIED and VERSION_DELAYED */
-    ORDER_COUNTS_LATE, /* from COUNTS_LATE_LEVEL on: no new version gets VERSION_LATE, and some VERSION_BACKDATED */
+    ORDER_COUNTS_LATE, /* from COUNTS_LATE_LEVEL on: VERSION_LATE counts and is set no more; VERSION_BACKDATED is */
 };
 
 enum machine_order machine_order(const struct machine *self);
+/* May the shard have late versions that do not count yet? */
+bool machine_may_hide_late(const struct machine *self);
 /* Did the version that this operation has made arrive after its event time was final, unannounced? A lambda's result
  * did not if only its pipeline has lagged. */
 bool machine_came_late(const struct machine *self, const struct wire_command *command,

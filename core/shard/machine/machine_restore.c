@@ -411,6 +411,7 @@ enum sluice_status restore__apply(struct machine *self, const struct entry *entr
     machine__live_add(self, live_change);
     machine__note_made(self, made, count, facts);
     machine__ahead_restore(self, command, facts);
+    machine__late_restore(self, entry, made, count, facts);
     note_keyed_cut(self, keyed_cut, facts);
     if (count > 0)
         note(self, &restored, facts);

@@ -389,6 +389,8 @@ static bool reading_visit(void *arg, const struct version *version)
         return true;
     if (version_is_restated(version) && !asks_for_state(page->query))
         page->status = versions_repeats(page->replica->versions, version, &repeats);
+    if (page->status == SLUICE_OK && !hidden)
+        page->status = superseded__check_late(page->replica, query, version, &hidden);
     if (page->status == SLUICE_OK && !hidden && page->corrections != NULL)
         page->status = corrections_hide(page->corrections, version, &hidden);
     if (page->status != SLUICE_OK || repeats)

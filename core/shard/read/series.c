@@ -45,8 +45,7 @@ struct scan {
     uint32_t left;     /* steps or rows */
     uint32_t visited, work, page_work, page_work_min;
     struct detections *detections; /* NULL: steps or columns */
-    struct detection_event picture, late_times, late_commits;
-    uint64_t late_since;                    /* not 0: only the late versions from this commit timestamp on */
+    struct detection_event picture;
     char state[SLUICE_STATE_BYTES_MAX + 1]; /* of the slice's last record */
     bool has_state;
     bool by_event_time;
@@ -348,10 +347,6 @@ static bool add_result(struct scan *self, const struct version *version, uint64_
         return false;
     if (text.size == 0 && is_picture(version))
         detections_widen(&self->picture, time, time, version->version);
-    if (self->late_since != 0) {
-        detections_widen(&self->late_times, time, time, version->version);
-        detections_widen(&self->late_commits, version->time, version->time, version->version);
-    }
     self->status = detections_add_result(self->detections, version->version, time, text);
     return self->status == SLUICE_OK;
 }
@@ -436,12 +431,6 @@ static bool visit(void *arg, const struct version *version)
     const uint64_t time = self->by_event_time ? version->object_time : version->time;
     bool shown = (self->table != NULL || wants_states(self) || (version->flags & VERSION_TOMBSTONE) == 0) &&
                  (time >= self->request.from_ns || self->looks_back);
-    if (self->late_since != 0) {
-        shown &=
-            (version->flags & VERSION_LATE) != 0 && version->time >= self->late_since && time <= self->query->time_to;
-        if (!shown && version->value_size > CLOCK_WORK)
-            position->eager = 0;
-    }
     self->slice->more = true;
     if (shown && version->time > self->query->cut.time &&
         !read_succeeded(self, version, read_cut__sees_version(self->replica->versions, self->query, version, &shown)))
@@ -449,6 +438,9 @@ static bool visit(void *arg, const struct version *version)
     bool repeats = false;
     if (shown && version_is_restated(version) &&
         !read_succeeded(self, version, versions_repeats(self->replica->versions, version, &repeats)))
+        return false;
+    if (shown && !repeats &&
+        (self->status = superseded__check_late(self->replica, self->query, version, &repeats)) != SLUICE_OK)
         return false;
     if (self->corrections != NULL && shown && !repeats) {
         self->status = corrections_hide(self->corrections, version, &repeats);
@@ -491,6 +483,7 @@ static enum sluice_status walk_back(struct scan *self, struct slice key)
     if (self->by_event_time) {
         const struct versions_timeline span = {.to = to,
                                                .behind = tail->version,
+                                               .known = superseded__known(self->query),
                                                .delayed = sees_delayed(self),
                                                .retained = true,
                                                .descending = true,
@@ -510,6 +503,7 @@ static enum sluice_status walk_ahead(struct scan *self, struct slice key)
         const struct versions_timeline span = {.from = self->tail.time,
                                                .to = UINT64_MAX,
                                                .behind = self->tail.version,
+                                               .known = superseded__known(self->query),
                                                .delayed = sees_delayed(self),
                                                .retained = true,
                                                .values = self->with_values};
@@ -532,25 +526,6 @@ static enum sluice_status look_outside(struct scan *self, struct slice key)
     return status;
 }
 
-static bool may_have_late(const struct machine *machine)
-{
-    return machine_may_have_late(machine) || machine_restored(machine)->first != 0;
-}
-
-/* The event-time index lacks late versions. Each was committed after its event time, but maybe long after it. */
-static enum sluice_status walk_late(struct scan *self, struct slice key)
-{
-    const uint64_t passed = self->request.position.version, from = self->query->time_from;
-    if (!may_have_late(self->replica->machine))
-        return SLUICE_OK;
-    const struct versions_span span = {.version_from = passed + 1,
-                                       .version_to = UINT64_MAX,
-                                       .time_from = passed != 0 || from == 0 ? 0 : MAX(from, self->late_since),
-                                       .time_to = self->query->at,
-                                       .values = self->with_values};
-    return versions_history(self->replica->versions, key, &span, visit, self);
-}
-
 static enum sluice_status walk(struct scan *self)
 {
     const struct query *query = self->query;
@@ -562,8 +537,6 @@ static enum sluice_status walk(struct scan *self)
     self->looks_ahead = self->tail.lookback == SERIES_LOOKBACK_AHEAD;
     if (self->looks_back || self->looks_ahead)
         return look_outside(self, key);
-    if (self->late_since != 0)
-        return walk_late(self, key);
     if (self->by_event_time) {
         const struct versions_timeline span = {.from = position->version != 0 ? position->time : query->time_from,
                                                .to = query->time_to,
@@ -611,82 +584,6 @@ static enum sluice_status run(struct scan *self)
     return self->status;
 }
 
-/* --- The count of late readings --- */
-
-/* A late reading is no longer missing once it is withdrawn, replaced, or imported again with a backfill. */
-static enum sluice_status is_left_out(struct scan *self, const struct version *version, bool *out)
-{
-    struct versions *versions = self->replica->versions;
-    bool hidden = false;
-    *out = false;
-    if ((version->flags & (VERSION_LATE | VERSION_TOMBSTONE)) != VERSION_LATE ||
-        version->object_time < self->request.from_ns || version->object_time > self->query->time_to)
-        return SLUICE_OK;
-    enum sluice_status status = version_is_restated(version) ? versions_repeats(versions, version, &hidden) : SLUICE_OK;
-    if (status == SLUICE_OK && !hidden && self->corrections != NULL)
-        status = corrections_hide(self->corrections, version, &hidden);
-    if (status != SLUICE_OK || hidden)
-        return status;
-    struct version twin;
-    const struct slice key = {version->key, version->key_size};
-    *out = true;
-    if (versions_by_object_time(versions, key, version->object_time, UINT64_MAX, false, &twin) == SLUICE_OK) {
-        *out =
-            twin.object_time != version->object_time || twin.version < version->version || twin.time > self->query->at;
-        version_release(&twin);
-    }
-    return SLUICE_OK;
-}
-
-/* position.open.skipped counts the versions behind the range since the last late reading. */
-static bool visit_for_count(void *arg, const struct version *version)
-{
-    struct scan *self = arg;
-    struct series_position *position = &self->request.position;
-    bool left_out = false;
-    self->slice->more = true;
-    self->status = is_left_out(self, version, &left_out);
-    if (self->status != SLUICE_OK)
-        return false;
-    position->version = MAX(position->version, version->version);
-    position->open.count += left_out;
-    position->open.skipped = left_out ? 0 : position->open.skipped + (version->time > self->query->time_to);
-    self->visited++;
-    self->slice->more = position->open.skipped >= SERIES_LATE_REACH ||
-                        ((left_out || self->visited % (CLOCK_WORK / VERSION_WORK) == 0) && !has_time(self));
-    return !self->slice->more;
-}
-
-static enum sluice_status count_late(struct scan *self)
-{
-    struct versions *versions = self->replica->versions;
-    struct series_position *position = &self->request.position;
-    const struct slice key = self->query->key;
-    struct version latest;
-    self->slice->more = false;
-    if (!may_have_late(self->replica->machine))
-        return SLUICE_OK;
-    enum sluice_status status = versions_latest(versions, key, false, &latest);
-    if (status != SLUICE_OK)
-        return status;
-    const uint64_t newest = latest.version;
-    version_release(&latest);
-    if (position->open.skipped >= SERIES_LATE_REACH) {
-        position->version = MAX(position->version, newest - MIN(newest, SERIES_LATE_REACH));
-        position->open.skipped = 0;
-    }
-    struct versions_span span = {.version_from = position->version + 1,
-                                 .version_to = UINT64_MAX,
-                                 .time_from = position->version != 0 ? 0 : self->query->time_from,
-                                 .time_to = self->query->at};
-    status = versions_history(versions, key, &span, visit_for_count, self);
-    if (status == SLUICE_GONE && self->visited == 0) { /* all that retention has left comes later */
-        span = (struct versions_span){.version_to = UINT64_MAX, .time_to = self->query->at};
-        status = versions_history(versions, key, &span, visit_for_count, self);
-    }
-    return self->status != SLUICE_OK ? self->status : status;
-}
-
 /* --- Detections, and the slice --- */
 
 static bool add_summary(struct scan *self, const struct detection_event *summary, const char *label)
@@ -702,11 +599,8 @@ static enum sluice_status run_detections(struct scan *self)
     self->request.flags |= SERIES_DELAYED; /* a detector can lag by more than its pool's lateness */
     /* About a millisecond. Cameras always write, and the shortest slices would decompress each page twice. */
     self->page_work_min = (detections.wanted[0] != '\0' ? 8 : 4) * SEEK_WORK;
-    self->late_since = self->request.origin_ns;
     enum sluice_status status = run(self);
-    if (!add_summary(self, &self->picture, DETECTIONS_PICTURE) ||
-        !add_summary(self, &self->late_times, DETECTIONS_LATE_TIMES) ||
-        !add_summary(self, &self->late_commits, DETECTIONS_LATE_COMMITS))
+    if (!add_summary(self, &self->picture, DETECTIONS_PICTURE))
         status = SLUICE_MEMORY;
     self->detections = NULL;
     detections_deinit(&detections);
@@ -741,6 +635,13 @@ static uint64_t choose_slice_ns(const struct host *host, struct series_position 
         position->short_slices--;
     position->writes = writes;
     return position->short_slices > 0 ? SHORT_SLICE_NS : HOST__PAGE_NS;
+}
+
+/* A scan leaves out no late versions, so there are none to ask for separately. */
+static bool asks_for_late(const struct series_request *request)
+{
+    return (request->flags & SERIES_LATE) != 0 ||
+           ((request->flags & SERIES_DETECTIONS) != 0 && request->origin_ns != 0);
 }
 
 enum sluice_status series__scan(struct replica *replica, const struct query *query, struct series_slice *out)
@@ -783,10 +684,9 @@ enum sluice_status series__scan(struct replica *replica, const struct query *que
         status = bytes_append(&out->body, &self.counter, self.counter_size);
     if (status == SLUICE_OK)
         status = superseded__open(replica, query, &self.corrections);
-    if (status == SLUICE_OK)
-        status = (self.request.flags & SERIES_DETECTIONS) != 0 ? run_detections(&self)
-                 : (self.request.flags & SERIES_LATE) != 0     ? count_late(&self)
-                                                               : run(&self);
+    out->more = false;
+    if (status == SLUICE_OK && !asks_for_late(&self.request))
+        status = (self.request.flags & SERIES_DETECTIONS) != 0 ? run_detections(&self) : run(&self);
     corrections_destroy(self.corrections);
     if (status != SLUICE_OK && (status != SLUICE_AGAIN || self.visited == 0))
         out->body.size = 0;

@@ -86,11 +86,10 @@ enum sluice_status superseded__check(struct corrected_key **keys, const struct r
                                      const struct query *query, const struct version *version, bool *out)
 {
     struct corrections *corrections = NULL;
-    *out = false;
-    if (!machine_has_corrections(replica->machine))
-        return SLUICE_OK;
-    enum sluice_status status =
-        find_corrections(keys, replica->versions, version, superseded__known(query), &corrections);
+    enum sluice_status status = superseded__check_late(replica, query, version, out);
+    if (status != SLUICE_OK || *out || !machine_has_corrections(replica->machine))
+        return status;
+    status = find_corrections(keys, replica->versions, version, superseded__known(query), &corrections);
     if (corrections == NULL)
         return status;
     status = corrections_hide(corrections, version, out);

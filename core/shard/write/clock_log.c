@@ -1,5 +1,6 @@
 /* When a leader proposes a WIRE_COMMAND_CLOCK (see machine_clock.c): before the first entry after a gap in the
- * timeline, and before the first write with an event time at its cluster level. */
+ * timeline, and before the first write with an event time at its cluster level. A shard that hides late versions does
+ * not wait for such a write. */
 #include <string.h>
 #include <sys/param.h>
 
@@ -12,15 +13,6 @@ struct clock_command {
     struct wire_operation operation;
     [[gnu::nonstring]] char key[8];
 };
-
-void clock__leads(struct replica *self)
-{
-    if (self->machine == NULL)
-        return;
-    if (machine_steps_noted(self->machine) > self->clock_said_ns)
-        self->clock_said_ns = machine_steps_noted(self->machine);
-    self->order_said = MAX(self->order_said, machine_order(self->machine));
-}
 
 static enum machine_order order_wanted(const struct replica *self)
 {
@@ -44,6 +36,17 @@ static bool queue_at(struct replica *self, uint32_t first, uint64_t skipped_ns)
     memmove(self->queued + first + 1, self->queued + first, (self->queued_count - 1 - first) * sizeof(last));
     self->queued[first] = last;
     return true;
+}
+
+void clock__leads(struct replica *self)
+{
+    if (self->machine == NULL)
+        return;
+    if (machine_steps_noted(self->machine) > self->clock_said_ns)
+        self->clock_said_ns = machine_steps_noted(self->machine);
+    self->order_said = MAX(self->order_said, machine_order(self->machine));
+    if (order_wanted(self) == ORDER_COUNTS_LATE && machine_may_hide_late(self->machine))
+        (void)queue_at(self, self->queued_count, 0); /* else the next write with an event time, or leader, does it */
 }
 
 /* The downtime of a restore is a gap too, and lasts until the store runs. */

@@ -58,6 +58,7 @@
  *  'Q' lap BE64, group LE32, version LE64, key  → nothing: a copy has expired values: upkeep/renew.c (from format 6)
  *  'N' digest LE32, size LE32                   → where such a value may be: values/hints.c (from format 5)
  *  'Y'                                          → how far older data is converted: conversion/convert.c (from format 6)
+ *  'Y' 'L'                                      → nothing: each late version has its 'O' record (from format 6)
  *  'Z'                                          → LE64: see store_restores; only a restored cluster has it
  *  'V'                                          → struct cold_stamp */
 /* clang-format on */
@@ -204,15 +205,13 @@ enum cold_clock_kind {
     COLD_CLOCK_RUNS = 0xfe,
     COLD_CLOCK_DELAYED = 0xff
 };
+static inline enum cold_clock_kind cold__clock_kind(enum clock_index index)
+{
+    return index == CLOCK_ON_TIME ? COLD_CLOCK_SINGLE : index == CLOCK_DELAYED ? COLD_CLOCK_DELAYED : COLD_CLOCK_LATE;
+}
 static inline enum cold_clock_kind cold__clock_of(uint32_t flags)
 {
-    if ((flags & VERSION_LATE) == 0)
-        return COLD_CLOCK_SINGLE;
-    return version_is_delayed(flags) ? COLD_CLOCK_DELAYED : COLD_CLOCK_LATE;
-}
-static inline bool cold__has_place(uint32_t flags)
-{
-    return version_is_clocked(flags) || (flags & VERSION_LATE) != 0;
+    return cold__clock_kind(version_clock_index(flags));
 }
 size_t cold__clock_key(cold_key out, uint32_t group, struct slice key, enum cold_clock_kind kind, uint64_t object_time,
                        uint64_t version);
@@ -377,7 +376,7 @@ enum sluice_status cold_facts(const struct cold *self, uint32_t group,
 /* cold_object_time.c: a key's versions in the order of the object clock. Opens at the last place at or before the
  * given one, or (`forward`) at the first at or after it. Borrows the key. */
 struct cold_clock;
-enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, bool delayed,
+enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, enum clock_index index,
                                    uint64_t object_time, uint64_t version, bool forward,
                                    struct cold_clock **out) SLUICE_MUST_CHECK;
 /* False: at the end. */

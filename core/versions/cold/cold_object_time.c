@@ -119,7 +119,7 @@ static void next_in_runs(struct cold_clock *self)
     }
 }
 
-enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, bool delayed,
+enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, struct slice key, enum clock_index index,
                                    uint64_t object_time, uint64_t version, bool forward, struct cold_clock **out)
 {
     uint8_t reach = 0;
@@ -131,9 +131,9 @@ enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, stru
     walk->forward = forward;
     walk->start = (struct place){object_time, version};
     cursor_init(&walk->cursor, self, group, forward ? self->walk : self->point);
-    open_range(walk, &walk->singles, delayed ? COLD_CLOCK_DELAYED : COLD_CLOCK_SINGLE);
+    open_range(walk, &walk->singles, cold__clock_kind(index));
     walk->single = place_at(&walk->singles, &reach);
-    if (!delayed)
+    if (index == CLOCK_ON_TIME)
         open_range(walk, &walk->runs, COLD_CLOCK_RUNS);
     if (enter_run(walk))
         next_in_runs(walk);

@@ -1,5 +1,5 @@
-/* Invariant: once the conversion is finished, each stored late version has a record. The window writes it in the
- * batch that has the version, and store_drop.c deletes both together. */
+/* Invariant: each stored late version has a record. The window writes it in the batch that has the version, or
+ * convert_index_late when the store opens, and store_drop.c deletes both together. */
 #include "core/versions/cold/late.h"
 
 #include <string.h>

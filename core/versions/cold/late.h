@@ -1,5 +1,5 @@
-/* Late versions have an index by event time too. Reads by event time ignore it. It lets an
- * index walk with bounds skip the rest of a key's history. Private to core/versions. */
+/* Lets an index walk with bounds find all of a key's late versions, also those that do not count. Private to
+ * core/versions. */
 #ifndef VERSIONS_COLD_LATE_H
 #define VERSIONS_COLD_LATE_H
 

@@ -122,7 +122,7 @@ uint16_t store__record_format(const struct store_item *item, const struct item_m
 void store__clock_encode(struct store *self, const struct store_item *item, const struct item_made *made)
 {
     cold_key name;
-    if (!cold__has_place(made->record.flags))
+    if (!version_is_clocked(made->record.flags))
         return;
     size_t size = cold__clock_key(name, item->group->group, store__made_key(item, made),
                                   cold__clock_of(made->record.flags), made->record.object_time, made->version);

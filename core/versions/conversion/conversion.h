@@ -7,11 +7,10 @@
 struct store;
 
 enum conversion_state {
-    CONVERSION_NONE,     /* it has finished */
-    CONVERSION_RUNNING,  /* it reads the shards' logs */
-    CONVERSION_INDEXING, /* the last pass, which `percent` does not cover */
-    CONVERSION_PAUSED,   /* for lack of free space */
-    CONVERSION_STOPPED,  /* by corruption, until the next start */
+    CONVERSION_NONE,    /* it has finished */
+    CONVERSION_RUNNING, /* it reads the shards' logs */
+    CONVERSION_PAUSED,  /* for lack of free space */
+    CONVERSION_STOPPED, /* by corruption, until the next start */
 };
 
 struct conversion_progress {

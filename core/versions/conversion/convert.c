@@ -5,7 +5,7 @@
  * 2. Repack each key's versions in that stretch. A batch is thus read once, however many keys it has.
  * 3. Record the position ('Y'), from which a restart goes on.
  *
- * After the last shard, it indexes the late versions (cold/late.h). */
+ * Reads need the index of late versions, so that is built first, before the store opens. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -18,12 +18,13 @@
 #define STRETCH_BYTES     (16u << 20) /* and at most a quarter of the cache's size */
 #define STRETCH_REVISIONS 65536u
 #define OUTLINE_BYTES     256u /* of an operation without its value, about */
-#define PAGES_PER_STEP    64u
+#define LATE_BATCH_MAX    4096
+#define INDEXING_TEXT     "indexing the late versions of earlier releases"
 #define STEP_NS           (4 * NS_PER_MS)
 #define PAUSE             2u /* times the duration of a step */
 #define RETRY_NS          (30 * NS_PER_S)
 #define FREE_SHARE        10u              /* of the disk */
-#define LATE_PASS         (UINT32_MAX - 1) /* in place of a group, as the next */
+#define LATE_PASS         (UINT32_MAX - 1) /* in place of a group: 0.7.0 has converted all of them */
 #define FINISHED          UINT32_MAX
 
 struct position {
@@ -32,12 +33,7 @@ struct position {
 };
 _Static_assert(sizeof(struct position) == 16, "frozen layout");
 static const struct slice position_name = {"Y", 1};
-
-/* The next page of the pass that indexes late versions. All zero at first. */
-struct late_pass {
-    cold_key name;
-    size_t size;
-};
+static const struct slice indexed_name = {"YL", 2};
 
 struct conversion {
     struct position position;
@@ -49,7 +45,6 @@ struct conversion {
     bool sorted;                /* the keys; the last one is then repacked next */
     struct repack task;         /* `last` 0: none is under way */
     bool changed;
-    struct late_pass late;
 };
 
 static void drop_stretch(struct conversion *self)
@@ -248,28 +243,42 @@ static void index_page(struct store *store, const struct cursor *cursor)
     }
 }
 
-/* Writes the batch. NOT_FOUND: the pass is complete. */
-static enum sluice_status late_pass_step(struct late_pass *self, struct store *store)
+/* A corrupt page does not keep the later ones out of the index. */
+static enum sluice_status index_pages(struct store *store)
 {
     struct cursor cursor;
-    if (self->size == 0)
-        self->size = cold__head(self->name, 'I', 0);
+    cold_key name;
+    enum sluice_status status = SLUICE_OK;
     cursor_init(&cursor, &store->cold, 0, store->cold.walk);
-    cursor_seek_name(&cursor, self->name, self->size);
-    for (uint32_t pages = 0;
-         (cursor.valid || cursor_next_group(&cursor)) && cursor.page_status == SLUICE_OK && pages < PAGES_PER_STEP;
-         pages++) {
-        index_page(store, &cursor);
-        cursor_next_page(&cursor);
+    cursor_seek_name(&cursor, name, cold__head(name, 'I', 0));
+    for (; status != SLUICE_IO && (cursor.valid || cursor_next_group(&cursor)); cursor_next_page(&cursor)) {
+        if (cursor.page_status == SLUICE_OK)
+            index_page(store, &cursor);
+        else
+            status = cursor.page_status;
+        if (rocksdb_writebatch_count(store->batch) >= LATE_BATCH_MAX && !store__write_upkeep(store, INDEXING_TEXT))
+            status = SLUICE_IO;
     }
-    enum sluice_status status = cursor.valid ? cursor.page_status : cursor_status(&cursor);
-    /* By the page's newest version, which still finds all of its rows after it has been split or merged. */
-    if (cursor.valid)
-        self->size = cold__index_key(self->name, cursor.group, cursor.key, cursor.number);
-    else if (status == SLUICE_OK)
-        status = SLUICE_NOT_FOUND;
+    status = status != SLUICE_OK ? status : cursor_status(&cursor);
     cursor_deinit(&cursor);
-    return store__write_upkeep(store, "indexing late versions") ? status : SLUICE_IO;
+    return status;
+}
+
+enum sluice_status convert_index_late(struct store *store)
+{
+    uint8_t stored[COLD_TABLE_BYTES_MAX];
+    size_t size = 0;
+    uint32_t group = 0;
+    if (convert_is_finished(&store->cold) || cold__get_short(&store->cold, indexed_name, stored, &size) == SLUICE_OK ||
+        !store_next_group(store, 0, &group))
+        return SLUICE_OK;
+    LOG_INFO("store", INDEXING_TEXT);
+    const enum sluice_status status = index_pages(store);
+    if (status == SLUICE_OK)
+        rocksdb_writebatch_put(store->batch, indexed_name.data, indexed_name.size, "", 0);
+    if (!store__write_upkeep(store, INDEXING_TEXT))
+        return SLUICE_IO;
+    return status == SLUICE_CORRUPT ? SLUICE_OK : status; /* the reads of those pages fail anyway */
 }
 
 /* ---- The position ---- */
@@ -294,14 +303,12 @@ static enum sluice_status advance(struct store *store)
     struct conversion *self = store->packer->conversion;
     uint32_t group = self->position.group;
     struct cold_state state;
-    if (group == LATE_PASS) {
-        const enum sluice_status status = late_pass_step(&self->late, store);
-        return status == SLUICE_NOT_FOUND ? move_to(store, FINISHED, 0) : status;
-    }
+    if (group == LATE_PASS)
+        return move_to(store, FINISHED, 0);
     if (self->end == 0 && cold_state(&store->cold, group, &state) == SLUICE_OK)
         self->end = state.applied;
     if (self->position.revision >= self->end)
-        return store_next_group(store, group + 1, &group) ? move_to(store, group, 0) : move_to(store, LATE_PASS, 0);
+        return store_next_group(store, group + 1, &group) ? move_to(store, group, 0) : move_to(store, FINISHED, 0);
     if (self->loaded < MIN(self->end, self->position.revision + STRETCH_REVISIONS) &&
         self->bytes <= MIN(STRETCH_BYTES, store->cold.cache_bytes / 4))
         return load_next(store);
@@ -358,7 +365,7 @@ static struct conversion *resume(const struct store *store)
 static void publish(struct packer *packer, enum sluice_status status)
 {
     const struct conversion *self = packer->conversion;
-    struct conversion_progress progress = {.state = CONVERSION_INDEXING, .percent = 100};
+    struct conversion_progress progress = {.state = CONVERSION_RUNNING, .percent = 99};
     if (self->position.group < LATE_PASS) {
         /* The logs grow meanwhile, so the sum can pass the total. */
         const uint64_t percent = (self->passed + self->loaded) * 100 / MAX(self->total, 1);

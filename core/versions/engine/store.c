@@ -118,6 +118,8 @@ enum sluice_status store_open(const struct store_options *options, struct store 
     status = self->fetcher == NULL || self->packer == NULL ? SLUICE_MEMORY : values_open(self, options);
     if (status == SLUICE_IO)
         snprintf(error, error_size, "the value files in %s cannot be listed", self->path);
+    if (status == SLUICE_OK && (status = convert_index_late(self)) != SLUICE_OK)
+        snprintf(error, error_size, "the late versions in %s cannot be indexed", self->path);
     if (status == SLUICE_OK)
         status = start_threads(self);
     if (status != SLUICE_OK)

@@ -251,7 +251,7 @@ struct hot_instant {
     uint64_t number;
 };
 /* The last version at or before `at` on the object's clock, or (`forward`) the first at or after it. False: none. */
-bool hot_clock_seek(const struct hot_object *object, bool delayed, const struct hot_instant *at, bool forward,
+bool hot_clock_seek(const struct hot_object *object, enum clock_index index, const struct hot_instant *at, bool forward,
                     struct hot_instant *out);
 void hot__clock_add(struct hot_object *object, uint64_t number);
 void hot__clock_remove(struct hot_object *object, uint64_t number);

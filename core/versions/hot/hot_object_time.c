@@ -47,16 +47,17 @@ static uint64_t priority(const struct hot_object *object, uint64_t number)
     return (uint64_t)product ^ (uint64_t)(product >> 64);
 }
 
-static bool is_delayed(const struct hot_object *object, uint64_t number)
+static enum clock_index index_of(const struct hot_object *object, uint64_t number)
 {
-    return version_is_delayed(node(object, number)->flags);
+    return version_clock_index(node(object, number)->flags);
 }
 
-/* Delayed versions sort after all others, so one tree holds both indexes. */
-static bool is_before(const struct hot_object *object, uint64_t number, bool delayed, const struct hot_instant *at)
+/* Versions sort by their index first, so one tree holds all indexes. */
+static bool is_before(const struct hot_object *object, uint64_t number, enum clock_index index,
+                      const struct hot_instant *at)
 {
-    if (is_delayed(object, number) != delayed)
-        return delayed;
+    if (index_of(object, number) != index)
+        return index_of(object, number) < index;
     uint64_t time = node(object, number)->object_time;
     return time != at->time ? time < at->time : number < at->number;
 }
@@ -67,14 +68,14 @@ void hot__clock_add(struct hot_object *object, uint64_t number)
     struct place place = {0};
     uint64_t below = object->clocked;
     while (below != 0 && priority(object, below) > priority(object, number)) {
-        place = (struct place){below, is_before(object, below, is_delayed(object, number), &at)};
+        place = (struct place){below, is_before(object, below, index_of(object, number), &at)};
         below = subtree(object, place);
     }
     hang(object, place, number);
     /* What was there is parted into what lies before the new one, and what behind it. */
     struct place earlier = {number, false}, later = {number, true};
     while (below != 0) {
-        bool before = is_before(object, below, is_delayed(object, number), &at);
+        bool before = is_before(object, below, index_of(object, number), &at);
         struct place *side = before ? &earlier : &later;
         hang(object, *side, below);
         *side = (struct place){below, before};
@@ -90,7 +91,7 @@ void hot__clock_remove(struct hot_object *object, uint64_t number)
     struct place place = {0};
     for (uint64_t below = object->clocked; below != number; below = subtree(object, place)) {
         ASSERT(below != 0);
-        place = (struct place){below, is_before(object, below, is_delayed(object, number), &at)};
+        place = (struct place){below, is_before(object, below, index_of(object, number), &at)};
     }
     uint64_t earlier = subtree(object, (struct place){number, false}),
              later = subtree(object, (struct place){number, true});
@@ -106,21 +107,21 @@ void hot__clock_remove(struct hot_object *object, uint64_t number)
     hang(object, place, earlier != 0 ? earlier : later);
 }
 
-bool hot_clock_seek(const struct hot_object *object, bool delayed, const struct hot_instant *at, bool forward,
+bool hot_clock_seek(const struct hot_object *object, enum clock_index index, const struct hot_instant *at, bool forward,
                     struct hot_instant *out)
 {
     uint64_t found = 0;
     for (uint64_t below = object->clocked; below != 0;) {
         uint64_t time = node(object, below)->object_time;
-        bool same = time == at->time && below == at->number && is_delayed(object, below) == delayed;
-        bool before = is_before(object, below, delayed, at);
+        bool same = time == at->time && below == at->number && index_of(object, below) == index;
+        bool before = is_before(object, below, index, at);
         if (same || before != forward)
             found = below;
         if (same)
             break;
         below = subtree(object, (struct place){below, before});
     }
-    if (found == 0 || is_delayed(object, found) != delayed)
+    if (found == 0 || index_of(object, found) != index)
         return false;
     *out = (struct hot_instant){node(object, found)->object_time, found};
     return true;

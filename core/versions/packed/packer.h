@@ -91,6 +91,8 @@ bool repack_page(struct store *store, struct cursor *cursor);
 
 /* ---- convert.c ---- */
 
+/* Before the store's threads start: gives the late versions from before format 6 their places on the object clock. */
+enum sluice_status convert_index_late(struct store *store) SLUICE_MUST_CHECK;
 /* When convert_step has work; UINT64_MAX: never. */
 uint64_t convert_due_ns(const struct store *store);
 /* Some milliseconds of work. Writes the batch. True: more can be done. */

@@ -82,11 +82,11 @@ enum sluice_status current__in_history(struct versions *self, struct slice key, 
 /* --- Between coverage.c and object_time.c --- */
 
 /* For event times at which retention may have removed versions. GONE, unless imports cover the time or the range. */
-enum sluice_status coverage__read(struct versions *self, struct slice key, uint64_t time, uint64_t known,
+enum sluice_status coverage__read(struct versions *self, struct slice key, uint64_t time, uint64_t known, bool delayed,
                                   bool with_value, struct version *out);
 enum sluice_status coverage__check(struct versions *self, struct slice key, uint64_t from, uint64_t to, uint64_t known);
 /* The number and event time of the last retained reading up to `time`. GONE: there is none nearby. */
 enum sluice_status coverage__nearest(struct versions *self, struct slice key, uint64_t time, uint64_t known,
-                                     uint64_t *number, uint64_t *found);
+                                     bool delayed, uint64_t *number, uint64_t *found);
 
 #endif

@@ -1,5 +1,5 @@
-/* A key's withdrawals are read at once. Its replacements are found through the event-time index, in a window that moves
- * ahead of the reader and grows as long as the reader uses it. Where replaced.c rules them out, nothing is read.
+/* withdrawals.c has a key's withdrawals. Its replacements are found through the event-time index, in a window that
+ * moves ahead of the reader and grows as long as the reader uses it. Where replaced.c rules them out, nothing is read.
  *
  * Invariants: a window has no more replacements than its width, and answers only for the times that it covers. */
 #include "core/versions/readings/corrections.h"
@@ -12,6 +12,7 @@
 #include "core/versions/memory.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/replaced.h"
+#include "core/versions/readings/withdrawals.h"
 #include "core/versions/step.h"
 #include "core/versions/versions__.h"
 
@@ -20,11 +21,6 @@
 #define SPANS_PACE       16U /* versions that replaced.c may read for each time of a window */
 #define REMAINING_STEPS  1024U
 #define RECENT_VERSIONS  1024U
-
-struct withdrawal {
-    struct withdrawn_range range;
-    uint64_t number;
-};
 
 /* Those of one event time. */
 struct replacement {
@@ -50,7 +46,7 @@ struct corrections {
     struct replaced_spans spans;
     struct replaced_span gap;  /* around a recent lookup: it has no replacement and no withdrawal */
     enum sluice_status status; /* of a visitor */
-    struct bytes withdrawals;
+    struct withdrawals *withdrawals;
     struct window window;
     struct replacement *replacements; /* in the window's order */
 };
@@ -140,27 +136,9 @@ struct version version_marked_superseded(const struct version *version, char fie
 
 /* --- Withdrawals --- */
 
-/* A tombstone without a range ends a withdrawal that has left no reading, and hides only itself. */
-static bool add_withdrawal(void *arg, const struct version *version)
-{
-    struct corrections *self = arg;
-    struct withdrawal withdrawal = {.number = version->version};
-    if ((version->flags & VERSION_CORRECTED) == 0)
-        return false;
-    if (version->time <= self->known &&
-        (type_withdraws(version->content_type, version->content_type_size, &withdrawal.range) ||
-         (version->flags & VERSION_TOMBSTONE) != 0))
-        self->status = bytes_append(&self->withdrawals, &withdrawal, sizeof(withdrawal));
-    return self->status == SLUICE_OK;
-}
-
 const struct withdrawn_range *corrections__withdrawal(const struct corrections *self, uint64_t time, uint64_t number)
 {
-    const struct withdrawal *all = (const void *)self->withdrawals.data;
-    for (size_t i = 0; i < self->withdrawals.size / sizeof(*all) && all[i].number >= number; i++)
-        if (all[i].number == number || withdrawn_range_has(all[i].range, time))
-            return &all[i].range;
-    return NULL;
+    return withdrawals_find(self->withdrawals, time, number, self->known);
 }
 
 /* --- Replacements --- */
@@ -202,6 +180,7 @@ static enum sluice_status move_window(struct corrections *self, uint64_t time)
     const struct versions_timeline span = {.from = descending ? 0 : time,
                                            .to = descending ? time : UINT64_MAX,
                                            .descending = descending,
+                                           .on_time = true,
                                            .retained = true};
     self->window = (struct window){.low = span.from, .high = span.to, .width = width, .descending = descending};
     const enum sluice_status status = versions_object_history(self->versions, self->key, &span, add_replacement, self);
@@ -227,17 +206,9 @@ static const struct replacement *replacement_at(const struct corrections *self, 
 
 static void remember_gap(struct corrections *self, struct replaced_span gap, uint64_t time)
 {
-    const struct withdrawal *all = (const void *)self->withdrawals.data;
-    gap.from = MAX(gap.from, WITHDRAWAL_TIME + 1);
-    for (size_t i = 0; i < self->withdrawals.size / sizeof(*all); i++) {
-        if (all[i].range.to < time)
-            gap.from = MAX(gap.from, all[i].range.to + 1);
-        else if (all[i].range.from > time)
-            gap.to = MIN(gap.to, all[i].range.from - 1);
-        else
-            return;
-    }
-    self->gap = gap;
+    struct withdrawn_range rest = {MAX(gap.from, WITHDRAWAL_TIME + 1), gap.to};
+    if (withdrawals_narrow(self->withdrawals, time, &rest))
+        self->gap = (struct replaced_span){rest.from, rest.to};
 }
 
 /* A read of a single time does not pay for the spans. */
@@ -383,9 +354,7 @@ enum sluice_status corrections_create(struct versions *versions, struct slice ke
         return SLUICE_MEMORY;
     *self = (struct corrections){
         .versions = versions, .key = key, .known = known, .latest = latest.version, .replacements = (void *)(self + 1)};
-    const struct versions_timeline span = {.to = WITHDRAWAL_TIME, .descending = true};
-    status = versions_object_history(versions, key, &span, add_withdrawal, self);
-    status = status != SLUICE_OK ? status : self->status;
+    status = withdrawals_open(versions, key, &self->withdrawals);
     if (status == SLUICE_OK)
         *out = self;
     else
@@ -396,7 +365,7 @@ enum sluice_status corrections_create(struct versions *versions, struct slice ke
 void corrections_destroy(struct corrections *self)
 {
     if (self != NULL)
-        bytes_free(&self->withdrawals);
+        withdrawals_release(self->withdrawals);
     free(self);
 }
 
@@ -494,7 +463,9 @@ struct newest {
 static bool consider(void *arg, const struct version *version)
 {
     struct newest *self = arg;
-    if ((version->flags & VERSION_LATE) == 0 && version->object_time > self->time &&
+    const bool counts = (version->flags & VERSION_LATE) == 0 ||
+                        versions__counts_late(self->corrections->versions, self->corrections->known);
+    if (counts && version->object_time > self->time &&
         corrections__withdrawal(self->corrections, version->object_time, version->version) == NULL &&
         !is_retracted(self->corrections, version)) {
         self->time = version->object_time;
@@ -527,7 +498,8 @@ static enum sluice_status find_newest(struct corrections *self, uint64_t latest,
     const struct versions_span recent = {.version_to = latest, .time_to = UINT64_MAX, .descending = true};
     enum sluice_status status = versions_history(self->versions, self->key, &recent, consider, &walk);
     while (status == SLUICE_OK && walk.below > walk.time) {
-        const struct versions_timeline span = {.to = walk.below - 1, .descending = true, .retained = true};
+        const struct versions_timeline span = {
+            .to = walk.below - 1, .known = self->known, .descending = true, .retained = true};
         walk.below = 0;
         status = versions_object_history(self->versions, self->key, &span, consider_older, &walk);
     }

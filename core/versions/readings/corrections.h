@@ -18,6 +18,9 @@ void corrections_destroy(struct corrections *self);
 /* Is the version superseded, or part of a withdrawal? It is fastest if event times rise or fall from call to call. */
 enum sluice_status corrections_hide(struct corrections *self, const struct version *version,
                                     bool *out) SLUICE_MUST_CHECK;
+/* Has an import taken the place of this version with VERSION_LATE, as known at that commit timestamp? */
+enum sluice_status versions_imported_again(struct versions *self, const struct version *late, uint64_t known,
+                                           bool *out) SLUICE_MUST_CHECK;
 /* Has the key's current value been superseded? Until another one is reinstated, it must not be restated. */
 enum sluice_status versions_superseded(struct versions *self, const struct version *current,
                                        bool *out) SLUICE_MUST_CHECK;

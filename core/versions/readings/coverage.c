@@ -101,12 +101,16 @@ static enum sluice_status add_link(struct chain *self, const struct corrections 
 {
     const struct withdrawn_range *withdrawn =
         corrections != NULL ? corrections__withdrawal(corrections, self->from, 0) : NULL;
-    const struct versions_timeline before = {.to = self->from, .descending = true, .retained = true};
-    const struct versions_timeline after = {.from = self->from + 1, .to = UINT64_MAX, .retained = true};
+    const struct versions_timeline before = {.to = self->from, .descending = true, .retained = true, .on_time = true};
+    const struct versions_timeline after = {
+        .from = self->from + 1, .to = UINT64_MAX, .retained = true, .on_time = true};
     struct link link = {.chain = self, .sole = self->sole};
     enum sluice_status status = versions_object_history(self->versions, self->key, &before, look_back, &link);
-    const struct versions_timeline fall = {
-        .from = link.found.end, .to = MIN(link.found.fall, self->to), .descending = true, .retained = true};
+    const struct versions_timeline fall = {.from = link.found.end,
+                                           .to = MIN(link.found.fall, self->to),
+                                           .descending = true,
+                                           .retained = true,
+                                           .on_time = true};
     if (status == SLUICE_OK && fall.from < fall.to)
         status = versions_object_history(self->versions, self->key, &fall, skip_fall, &link);
     if (link.found.end == 0 && withdrawn != NULL)
@@ -163,13 +167,13 @@ enum sluice_status coverage__check(struct versions *self, struct slice key, uint
     return status;
 }
 
-enum sluice_status coverage__read(struct versions *self, struct slice key, uint64_t time, uint64_t known,
+enum sluice_status coverage__read(struct versions *self, struct slice key, uint64_t time, uint64_t known, bool delayed,
                                   bool with_value, struct version *out)
 {
     uint64_t number = 0, found = 0;
     enum sluice_status status = check_imported(self, key);
     if (status == SLUICE_OK)
-        status = coverage__nearest(self, key, time, known, &number, &found);
+        status = coverage__nearest(self, key, time, known, delayed, &number, &found);
     if (status == SLUICE_OK && found < time)
         status = coverage__check(self, key, found + 1, time, known);
     if (status == SLUICE_OK)

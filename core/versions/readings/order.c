@@ -102,8 +102,8 @@ enum sluice_status versions_restore_order(struct versions *self, const struct ve
         return SLUICE_OK;
     if (latest->version != 0 && !version_is_in_order(latest->flags) && !version_is_in_order(next->flags) &&
         next->object_time != UINT64_MAX) {
-        const enum sluice_status status =
-            ties__times_from(self, (struct slice){next->key, next->key_size}, next->object_time + 1, 1, &later, &count);
+        const enum sluice_status status = ties__times_from(self, (struct slice){next->key, next->key_size},
+                                                           next->object_time + 1, true, 1, &later, &count);
         if (status != SLUICE_OK && status != SLUICE_GONE && status != SLUICE_NOT_FOUND)
             return status;
     }

@@ -8,6 +8,9 @@
  * Invariants: narrowing keeps the times that came from the index. A count is as of the key's latest version. */
 #include "core/versions/readings/ties.h"
 
+#include <stdlib.h>
+#include <sys/param.h>
+
 #include "core/base/audit.h"
 #include "core/versions/hash.h"
 #include "core/versions/memory.h"
@@ -98,7 +101,7 @@ static bool fill(struct versions *self, struct ties_range *range, struct slice k
                  uint64_t from)
 {
     range->version = 0;
-    if (ties__times_from(self, key, from, TIMES_MAX, range->times, &range->count) != SLUICE_OK)
+    if (ties__times_from(self, key, from, false, TIMES_MAX, range->times, &range->count) != SLUICE_OK)
         return false;
     anchor(range, latest);
     range->retained = self->retained;
@@ -142,7 +145,7 @@ enum sluice_status versions_count_ties(struct versions *self, struct slice key, 
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
     version_release(&latest);
-    if (version_is_in_order(latest.flags) && latest.object_time < time)
+    if (version_is_in_order(latest.flags) && latest.object_time < time && time >= self->late.until)
         return SLUICE_OK;
     const struct ties_range *range = range_at(self, key, &latest, time);
     if (range == NULL)
@@ -159,6 +162,12 @@ bool ties__has_later(struct versions *self, struct slice key, uint64_t latest, u
         return false;
     const uint64_t hash = hash_key(SEED, key);
     struct ties_range *range = slot_of(self, hash);
-    return range->hash == hash && range->read > 0 && range->times[range->read - 1] > time &&
+    return range->hash == hash && range->read > 0 && range->times[range->read - 1] > MAX(time, self->late.until) &&
            catch_up(self, range, key, latest, time);
+}
+
+void ties__forget(struct versions *self)
+{
+    free(self->ties);
+    self->ties = NULL;
 }

@@ -107,7 +107,7 @@ void store__drop_version(struct store_drop *self, struct slice key, const struct
                    (struct slice){name, cold__index_key(name, self->group, key, version->number)});
     if (version->packed && page_in_run(version->flags))
         self->run = self->run.number == 0 ? *version : self->run;
-    else if (cold__has_place(version->flags))
+    else if (version_is_clocked(version->flags))
         delete_place(self, cold__clock_of(version->flags), version);
 }
 

@@ -125,10 +125,7 @@ static enum sluice_status include_late(struct index_walk *self, struct walk_stre
 {
     const struct cold *cold = self->versions->cold;
     const struct versions_timeline span = {.from = self->options.object_from, .to = self->options.object_to};
-    self->finds_late = self->finds_late || (cold != NULL && convert_is_finished(cold));
-    if (versions_deferred(self->versions))
-        return SLUICE_AGAIN;
-    if (!self->finds_late) { /* a late version may have been committed any time after its event time */
+    if (cold == NULL) { /* a late version may have been committed any time after its event time */
         stream->high = stream->last;
         return number_at(self->versions, key_of(stream), span.from, &stream->low);
     }
@@ -182,6 +179,7 @@ static enum sluice_status search_event_times(struct index_walk *self, struct wal
     const struct versions_timeline span = {.from = MAX(stream->seen_time, self->options.object_from),
                                            .to = self->options.object_to,
                                            .behind = stream->seen_number,
+                                           .on_time = true,
                                            .retained = true};
     const enum sluice_status status =
         versions_object_history(self->versions, key_of(stream), &span, note_number, &reading);

@@ -53,7 +53,6 @@ struct index_walk {
     struct walk_place horizon; /* where this lap ends; revision UINT64_MAX: it is the last one */
     uint64_t resume_time;      /* no version that is left for the next lap is older */
 
-    bool finds_late;         /* the store has indexed its late versions */
     struct late_search late; /* for the one stream that is being opened */
 
     struct walk_rows merged;

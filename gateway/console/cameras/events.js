@@ -1,7 +1,5 @@
 // The events of one day. Nodes merge each key's results, and this joins their pages and follows new results.
-import { get, orError } from '../base/api.js';
 import { mapLimited } from '../base/loop.js';
-import { forgetLate, noteLate } from '../objects/late.js';
 import { history } from '../objects/reads.js';
 import { SECOND, compareTimes, max, min, timeOf } from '../time/time.js';
 import { scan } from './scan.js';
@@ -9,17 +7,10 @@ import { scan } from './scan.js';
 const PAUSE = 30n * SECOND; // the longest within an event
 const FIRST_WINDOW = 3600n * SECOND;
 const FOLLOWED_MAX = 1000; // after more new results, the day is read again
-const RECHECK_MS = 60_000; // a lateness can be set and removed between two reads of the pools
 
 const detectorsOf = (cameras) => cameras.flatMap(({ key: camera, detectors }) => detectors.map(({ key }) => ({ key, camera })));
 const corrects = ({ labels = {} }) => 'sluice/replaces' in labels || 'sluice/withdraws' in labels;
 const better = (a, b) => (a.score === b.score ? a.key === b.key && a.version < b.version : a.score > b.score);
-
-// A token for a prefix does not see the enclosing pool, which may have a lateness.
-function mayBeLate(key, pools) {
-  const [pool] = pools.filter(({ prefix }) => prefix === '' || `${key}/`.startsWith(`${prefix}/`)).sort((a, b) => b.prefix.length - a.prefix.length);
-  return !pool || Number.parseFloat(pool.lateness) > 0;
-}
 
 // Events are {camera, label, from, to, best}, and `best` is the {key, version, score} of a result. Newest first.
 function merge(events) {
@@ -44,20 +35,18 @@ export class DayEvents {
   started = false; // the first update is complete; slower searches wait for that
   problems = new Map(); // result key -> why its events are incomplete
   #read = new Map(); // result key -> the newest version when it was read
-  #onTime = new Map(); // result key -> events
-  #late = new Map(); // key of results or frames -> {events, since, due}: the first unread commit timestamp, and when to read on
+  #found = new Map(); // result key -> events
 
   constructor(day) {
     this.day = day;
-    forgetLate();
   }
 
   covers(cameras) {
-    return detectorsOf(cameras).every(({ key }) => this.#read.has(key) && this.#late.has(key));
+    return detectorsOf(cameras).every(({ key }) => this.#read.has(key));
   }
 
   #publish(changed) {
-    this.events = merge([...this.#onTime.values(), ...[...this.#late.values()].map(({ events }) => events)].flat());
+    this.events = merge([...this.#found.values()].flat());
     changed();
   }
 
@@ -97,7 +86,7 @@ export class DayEvents {
       await mapLimited(parts, async ([job, first, last]) => {
         for await (const events of this.#scan(job, first, last, label, signal)) {
           if (events.length === 0) continue;
-          this.#onTime.set(job.key, merge([...this.#onTime.get(job.key) ?? [], ...events]));
+          this.#found.set(job.key, merge([...this.#found.get(job.key) ?? [], ...events]));
           this.#publish(changed);
         }
       }, 4);
@@ -111,35 +100,10 @@ export class DayEvents {
     await this.#sweep(jobs.filter(({ anew }) => !anew), null, changed, signal);
     // A correction can remove events.
     for (const job of jobs.filter(({ anew }) => anew)) {
-      this.#onTime.set(job.key, (await Array.fromAsync(this.#scan(job, job.from, job.to, null, signal))).flat());
-      if (this.#late.has(job.key)) this.#late.set(job.key, { ...this.#late.get(job.key), since: null });
+      this.#found.set(job.key, (await Array.fromAsync(this.#scan(job, job.from, job.to, null, signal))).flat());
       this.#publish(changed);
     }
     for (const { key, version } of jobs) this.#read.set(key, version);
     this.started = true;
-  }
-
-  // Late versions can be anywhere after the day's start, so the first call can take much longer than update().
-  // It reads every key, because a pool keeps its late versions when its lateness is removed.
-  async updateLate(cameras, changed, signal) {
-    const { pools = [] } = await get('v1/pools', {}, signal).catch(orError);
-    const streams = cameras.flatMap(({ key, stream }) => [key, stream]).map((key) => ({ key }));
-    for (const [key, [job]] of Map.groupBy([...detectorsOf(cameras), ...streams], (each) => each.key)) {
-      const known = this.#late.get(key);
-      let since = known?.since;
-      const polled = mayBeLate(key, pools);
-      if (since && !polled && performance.now() < known.due) continue;
-      let events = since ? known.events : [];
-      let differs = !since && known?.events.length > 0;
-      for await (const page of scan(key, { from: this.day.from, to: this.day.to, pause: PAUSE, late_since: since ?? 1 }, signal)) {
-        if (page.late) noteLate(key, page.late);
-        if (job.camera) events = merge([...events, ...this.#eventsOf(page, job)]);
-        if (!page.error && !page.cursor) since = BigInt(page.at_ns) + 1n;
-        differs ||= Boolean(page.late);
-      }
-      // Meanwhile, update() may have met a correction.
-      this.#late.set(key, { events, since: this.#late.get(key) === known ? since : null, due: polled ? 0 : performance.now() + RECHECK_MS });
-      if (differs) this.#publish(changed);
-    }
   }
 }

@@ -4,10 +4,8 @@
 // 2. Two neighboring samples tell by their version numbers how many frames lie between them.
 // 3. Where that is too few for the frame rate nearby, sample that step again, until the two frames around the gap are known.
 import { orError, path, readLines, request } from '../base/api.js';
-import { lateSpans } from '../objects/late.js';
 import { history } from '../objects/reads.js';
 import { SECOND, compareTimes, max, min, timeOf } from '../time/time.js';
-import { scan } from './scan.js';
 
 const GAP_MIN = 3n * SECOND;
 const FRAMES_MIN = 5n; // that a gap lacks, so that a camera with a picture a minute has none between its pictures
@@ -16,7 +14,7 @@ const INNER_STEPS = 16n;
 const NEIGHBORS = 8; // steps on each side that tell the frame rate
 const SEARCHES_MAX = 40; // of one update; the next one continues
 
-const frameOf = (version) => ({ time: timeOf(version, 'object'), number: version.version, late: version.late });
+const frameOf = (version) => ({ time: timeOf(version, 'object'), number: version.version });
 const shortestGap = (period) => max(GAP_MIN, FRAMES_MIN * period);
 
 // The time from one frame to the next, or null. Gaps lengthen it, so this takes the lower quartile.
@@ -41,7 +39,6 @@ export class DayGaps {
   #newest = null; // the number of the key's newest version at the last update
   #suspects = []; // {before, after, period}: two frames with too few between them
   #inner = []; // {from, to}
-  #late = new Map(); // the start of a gap -> {stamp, spans}: what late frames cover of it
 
   constructor(key, day) {
     Object.assign(this, { key, day });
@@ -87,7 +84,7 @@ export class DayGaps {
     if ((newest?.number ?? 0) === this.#newest) return;
     if (newest && this.#recent.length > 0) {
       // An import can fill a gap.
-      const added = [newest, ...(await history(this.key, { from: this.#newest + 1, limit: 1 }, signal)).map(frameOf)].filter(({ late }) => !late);
+      const added = [newest, ...(await history(this.key, { from: this.#newest + 1, limit: 1 }, signal)).map(frameOf)];
       if (min(this.day.to, ...added.map(({ time }) => time)) < this.#recent.at(-1).time - GAP_MIN) this.#forget();
     }
     const [last] = await this.#frames({ to: this.day.to, order: 'desc' }, signal);
@@ -120,27 +117,14 @@ export class DayGaps {
     this.#inner = [];
   }
 
-  // Reads by event time omit late frames, such as those that a bridge has buffered during an outage.
-  async #readLate(signal) {
-    for (const gap of this.#onTime(this.day)) {
-      const spans = lateSpans(this.key).filter(({ from, to }) => from < gap.to && to > gap.from);
-      const stamp = `${gap.to} ${spans.map(({ until }) => until)}`;
-      if (spans.length === 0 || this.#late.get(gap.from)?.stamp === stamp) continue;
-      const query = { from: gap.from, to: gap.to, late_since: min(...spans.map(({ since }) => since)), at: max(...spans.map(({ until }) => until)) };
-      const pages = await Array.fromAsync(scan(this.key, query, signal));
-      this.#late.set(gap.from, { stamp, spans: pages.filter(({ late }) => late).map(({ late }) => ({ from: BigInt(late.first_ns), to: BigInt(late.last_ns) })) });
-    }
-  }
-
   async update(signal) {
     await this.#readNew(signal);
     for (let count = 0; count < SEARCHES_MAX && this.#suspects.length > 0; count++) {
       await this.#search(this.#suspects.sort((a, b) => compareTimes(unexplained(b), unexplained(a)))[0], signal);
     }
-    await this.#readLate(signal);
   }
 
-  #onTime({ to }) {
+  #upTo({ to }) {
     if (this.#first === null) return [{ from: this.day.from, to }];
     return [{ from: this.day.from, to: this.#first.time }, ...this.#inner, { from: this.#recent.at(-1).time, to }];
   }
@@ -150,15 +134,9 @@ export class DayGaps {
   within(extent) {
     if (this.#newest === null) return [];
     const shortest = shortestGap(periodAmong(this.#recent) ?? 0n);
-    return this.#onTime(extent).flatMap((gap) => {
-      const pieces = [{ ...gap }];
-      for (const { from, to } of (this.#late.get(gap.from)?.spans ?? []).toSorted((a, b) => compareTimes(a.from, b.from))) {
-        const last = pieces.at(-1);
-        pieces.push({ from: max(to, last.from), to: last.to });
-        last.to = min(from, last.to);
-      }
-      return pieces.map(({ from, to }) => ({ from: max(from, extent.from), to: min(to, extent.to) }))
-        .filter(({ from, to }) => to - from > (this.#inner.includes(gap) ? GAP_MIN : shortest));
+    return this.#upTo(extent).flatMap((gap) => {
+      const [from, to] = [max(gap.from, extent.from), min(gap.to, extent.to)];
+      return to - from > (this.#inner.includes(gap) ? GAP_MIN : shortest) ? [{ from, to }] : [];
     }).sort((a, b) => compareTimes(a.from, b.from));
   }
 }

@@ -5,7 +5,6 @@ import { loop, mapLimited } from '../base/loop.js';
 import { icon, iconButton, loading, toast } from '../base/parts.js';
 import { route } from '../base/route.js';
 import { openDownload } from '../clips/download.js';
-import { lateSpans } from '../objects/late.js';
 import { clusterTime, history } from '../objects/reads.js';
 import { createBar } from '../time/bar.js';
 import { SECOND, TIME_MAX, clamp, compareTimes, dayAround, max, min, parseTime, timeOf } from '../time/time.js';
@@ -81,7 +80,7 @@ class Page {
     });
     this.loops = {
       site: repeat(this.nextSite), screens: repeat(this.nextScreens), events: repeat(this.nextEvents), thumbnails: repeat(this.nextThumbnail),
-      unknown: repeat(this.nextUnknown), late: repeat(this.nextLate), added: repeat(this.nextAdded), gaps: repeat(this.nextGaps),
+      unknown: repeat(this.nextUnknown), added: repeat(this.nextAdded), gaps: repeat(this.nextGaps),
     };
     route.addEventListener('change', () => this.navigate(), { signal: life });
     addEventListener('resize', () => this.draw(), { signal: life });
@@ -116,7 +115,7 @@ class Page {
   restartEvents() {
     this.found = null;
     this.recordings.clear();
-    for (const name of ['events', 'unknown', 'late', 'gaps']) this.loops[name].restart();
+    for (const name of ['events', 'unknown', 'gaps']) this.loops[name].restart();
   }
 
   readAdded() {
@@ -197,20 +196,6 @@ class Page {
     return first ? SITE_MS : Math.max(SITE_MS, 10 * (performance.now() - started));
   }
 
-  async nextLate(signal) {
-    if (!this.found?.started) return Infinity;
-    // The chosen cameras come first, but a download can be of any.
-    await this.found.updateLate([...this.cameras, ...this.site.cameras], () => {
-      this.thumbnails.retry();
-      this.setExtent();
-      this.applyFilters();
-      this.loops.screens.wake();
-      this.loops.gaps.wake();
-    }, signal);
-    this.drawList();
-    return SITE_MS;
-  }
-
   // The extent is taken before the frames are read, or the time since then would count as a gap.
   async nextGaps(signal) {
     const { found, cameras, timeline: { extent } } = this;
@@ -247,7 +232,7 @@ class Page {
     if (this.found?.day.name !== day.name) this.found = new DayEvents(day);
     this.setExtent();
     await this.found.update(cameras, route.get('label'), () => this.applyFilters(), signal);
-    if (!this.finished) for (const name of ['unknown', 'late']) this.loops[name].wake();
+    if (!this.finished) this.loops.unknown.wake();
     this.applyFilters();
     const started = performance.now();
     await this.readEnds(signal);
@@ -271,8 +256,7 @@ class Page {
   setExtent() {
     const { day, stored, timeline } = this;
     const [from, to] = stored ? [max(day.from, stored.from), min(day.to, stored.now <= day.to && stored.now >= day.from ? max(stored.to, stored.now) : stored.to)] : [day.from, min(day.to, this.site.newest)];
-    const spans = [{ from, to }, ...keysOf(this.site).flatMap(lateSpans)].filter((each) => each.from <= each.to);
-    if (!timeline.held) timeline.extent = spans.length > 0 ? spans.reduce((a, b) => ({ from: min(a.from, b.from), to: max(a.to, b.to) })) : day;
+    if (!timeline.held) timeline.extent = from <= to ? { from, to } : day;
     timeline.changed();
   }
 

@@ -51,15 +51,12 @@ async function sampleInDay({ key, time_ns: latest }, day, signal) {
   const before = searches.get(key);
   const resumes = before && before.day?.name === day?.name;
   if (resumes && before.latest === latest) return null;
-  const queries = resumes || !day ? [{ clock: 'platform', from: resumes ? BigInt(before.latest) : BigInt(latest) - DAY }]
-    : [{ from: day.from, to: day.to }, { from: day.from, to: day.to, late_since: 1 }];
-  for (const query of queries) {
-    for await (const page of scan(key, query, signal)) {
-      const frame = await versionOf(key, page.picture_version, signal);
-      if (frame && isCamera(frame)) return { frame };
-      const result = await versionOf(key, page.events?.at(-1)?.version, signal);
-      if (result) return { result, empty: false };
-    }
+  const query = resumes || !day ? { clock: 'platform', from: resumes ? BigInt(before.latest) : BigInt(latest) - DAY } : { from: day.from, to: day.to };
+  for await (const page of scan(key, query, signal)) {
+    const frame = await versionOf(key, page.picture_version, signal);
+    if (frame && isCamera(frame)) return { frame };
+    const result = await versionOf(key, page.events?.at(-1)?.version, signal);
+    if (result) return { result, empty: false };
   }
   searches.set(key, { day, latest });
   return null;

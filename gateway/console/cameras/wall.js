@@ -6,7 +6,6 @@ import { icon, keyName } from '../base/parts.js';
 import { route } from '../base/route.js';
 import { contentOf } from '../objects/content.js';
 import { colorOf, detectionsOf, faultOf, labelOf, shortLabel } from '../objects/detections.js';
-import { orLate } from '../objects/late.js';
 import { history } from '../objects/reads.js';
 import { valueOf } from '../objects/values.js';
 import { MS, SECOND, timeOf } from '../time/time.js';
@@ -20,8 +19,7 @@ const latest = (to) => ({ clock: 'object', to, order: 'desc', limit: 1 });
 const share = (part, all) => `${(100 * Math.min(Math.max(part / all, 0), 1)).toFixed(2)}%`;
 
 async function boxesAt(detector, time, signal) {
-  const [onTime] = await history(detector.key, latest(time), signal);
-  const result = await orLate(onTime, detector.key, time, signal);
+  const [result] = await history(detector.key, latest(time), signal);
   if (!result || result.deleted || time - timeOf(result, 'object') > HELD || (result.labels?.frame ?? detector.label) !== detector.label) return { boxes: [] };
   const detections = detectionsOf((await valueOf(result, signal)).json) ?? [];
   const fault = faultOf(detections);
@@ -30,9 +28,8 @@ async function boxesAt(detector, time, signal) {
 
 // {camera, why}, or {camera, value, time, boxes, fault}. `before` is the camera's previous one.
 export async function loadScreen(camera, view, now, before, signal) {
-  const { versions: [onTime] = [], error } = await get(path`v1/history/${camera.stream}`, latest(view.at), signal).catch(orError);
+  const { versions: [version] = [], error } = await get(path`v1/history/${camera.stream}`, latest(view.at), signal).catch(orError);
   if (error && ![404, 410].includes(error.status)) return { camera, why: error.message };
-  const version = await orLate(onTime, camera.stream, view.at ?? now, signal);
   if (!version || version.deleted) return { camera, why: 'This time was not recorded, or is no longer kept.' };
   const value = await contentOf(version, before?.value, view, { at: now, clock: 'object' }, signal);
   if (!value.image) return { camera, why: value.why ?? value.scene?.why ?? 'This version is not a picture.' };

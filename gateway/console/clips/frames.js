@@ -1,6 +1,5 @@
 // Reads the frames of an interval, and those that they need, in decode order. It leaves out what cannot be decoded.
 import { fromBase64, path, readLines, request } from '../base/api.js';
-import { byEventTime, lateVersions } from '../objects/late.js';
 import { history } from '../objects/reads.js';
 import { timeOf } from '../time/time.js';
 import { isVideo } from '../video/player.js';
@@ -14,13 +13,11 @@ async function ends(key, { from, to }, signal) {
   const read = (query) => history(key, { clock: 'object', limit: REORDERED_MAX, ...query }, signal);
   const [earlier, later, oldest] = await Promise.all([read({ to, order: 'desc' }), read({ from }), read({})]);
   const within = (each) => !each.deleted && timeOf(each, 'object') >= from && timeOf(each, 'object') <= to;
-  const late = await lateVersions(key, { from, to }, signal);
-  const withLate = (versions) => [...versions.filter(within), ...late].sort(byEventTime);
-  const first = withLate(later.length > 0 ? later : oldest).slice(0, REORDERED_MAX);
-  return { first, last: withLate(earlier).reverse().slice(0, REORDERED_MAX), late, trimmed: later.length === 0 && earlier.some(within) };
+  const first = (later.length > 0 ? later : oldest).filter(within);
+  return { first, last: earlier.filter(within), trimmed: later.length === 0 && earlier.some(within) };
 }
 
-async function* versionsOf(key, { first, last, late }, signal) {
+async function* versionsOf(key, { first, last }, signal) {
   const place = isVideo(first[0]) && placeOf(first[0]);
   const start = place ? await startOf(place, Number(place.leading || place.refreshing), signal) : first[0].version;
   const to = Math.max(...last.map(({ version }) => version));
@@ -30,18 +27,7 @@ async function* versionsOf(key, { first, last, late }, signal) {
     : { clock: 'object', from: timeOf(first[0], 'object'), to: timeOf(last[0], 'object') };
   const response = await read({ ...range, from: range.from > 0 ? range.from : null })
     .catch((error) => (error.status === 410 ? read({ ...range, from: null }) : Promise.reject(error)));
-  const omitted = range.clock ? late.toReversed() : [];
-  async function* omittedBefore(next) {
-    while (omitted.length > 0 && (!next || byEventTime(omitted.at(-1), next) < 0)) {
-      for await (const line of readLines(await read({ versions: omitted.pop().version }))) yield JSON.parse(line);
-    }
-  }
-  for await (const line of readLines(response)) {
-    const version = JSON.parse(line);
-    yield* omittedBefore(version);
-    yield version;
-  }
-  yield* omittedBefore(null);
+  for await (const line of readLines(response)) yield JSON.parse(line);
 }
 
 // Yields {version, time, bytes, index, refreshing, resumes, shown}. Sets `losses.gone` if frames of the interval are

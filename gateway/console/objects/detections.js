@@ -3,7 +3,6 @@ import { get, orError } from '../base/api.js';
 import { h } from '../base/dom.js';
 import { count, visible } from '../base/format.js';
 import { timeOf } from '../time/time.js';
-import { orLate } from './late.js';
 import { causeOf, history, withLabels } from './reads.js';
 
 const HOPS_MAX = 4;
@@ -42,8 +41,7 @@ export async function keyInLabel(result, name, signal) {
 async function byLabel(result, signal) {
   const time = timeOf(result, 'object');
   const key = await keyInLabel(result, 'frame', signal);
-  const [onTime] = await history(key, { clock: 'object', from: time, to: time, order: 'desc', limit: 1 }, signal);
-  const version = onTime ?? await orLate(null, key, time, signal);
+  const [version] = await history(key, { clock: 'object', from: time, to: time, order: 'desc', limit: 1 }, signal);
   if (version && !version.deleted && timeOf(version, 'object') === time) return { version };
   if (time === timeOf(result)) return { why: `This result has no event time. ${ADVICE}` };
   return { why: `The frame is gone or not readable: ${visible(key)} has no version with this result's event time.` };
@@ -68,7 +66,7 @@ export async function frameOf(version, signal) {
   if (!result.labels?.frame) return byCause(result, signal);
   const labeled = await byLabel(result, signal);
   if (labeled.version && timeOf(labeled.version) <= timeOf(result)) return labeled;
-  // Reads by event time do not find a late frame, and they find a correction that the lambda never saw.
+  // Reads by event time can find a correction that the lambda never saw.
   const caused = await byCause(result, signal);
   const same = caused.version?.key === result.labels.frame && timeOf(caused.version, 'object') === timeOf(result, 'object');
   return same ? caused : labeled;

@@ -21,11 +21,6 @@ export function caption({ dense, samples, extremes, field }, chosen) {
   return `Minimum and maximum of ${plural(extremes.count, 'number')} in steps of ${duration(extremes.step)}.${skipped} Zoom in to see every version.`;
 }
 
-export function lateNote({ extremes }) {
-  if (!extremes?.late) return '';
-  return ` The plot leaves out ${plural(extremes.late, 'late reading')} from before 0.8.0. Import them again to make them count.`;
-}
-
 function linesOf(lane, blocks, field, span) {
   if (blocks) return blockLines(blocks, span);
   return !lane.dense || lane.extremes.error ? [curve(lane, field, span)] : band(lane.field === field ? lane.extremes.steps : [], span);
@@ -47,5 +42,5 @@ export function plot(lane, blocks, at, timeline) {
   const silence = timeline.at === null && at - lane.end > SILENCE && ` The last version is ${duration(at - lane.end)} old.`;
   const squeezed = !timeline.zoomed && timeline.written && positionOf(span, timeline.written.to) < 0.5;
   const tools = [squeezed && h('button', { onclick: () => timeline.toggleFit() }, 'Zoom to the versions'), choice, plotLink('Add lines', lane.key, field, timeline)];
-  return card('plot', 'Plot', tools, drawing, note(blocks ? blocksCaption(blocks) : caption(lane, field) + lateNote(lane), silence));
+  return card('plot', 'Plot', tools, drawing, note(blocks ? blocksCaption(blocks) : caption(lane, field), silence));
 }

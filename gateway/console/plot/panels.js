@@ -6,7 +6,7 @@ import { iconButton, keyName, note } from '../base/parts.js';
 import { href, route } from '../base/route.js';
 import { fieldName } from '../objects/decode.js';
 import { band, curve, stepLine, timeAxis, timeChart } from '../objects/lines.js';
-import { caption, lateNote } from '../objects/plot.js';
+import { caption } from '../objects/plot.js';
 import { folderOf } from '../objects/view.js';
 import { blockLines, blocksCaption } from '../signals/blocks.js';
 import { positionOf, timeAt } from '../time/axis.js';
@@ -48,9 +48,9 @@ function datasetsOf(line) {
 
 function captionOf({ kind, periods: [period] }) {
   if (kind === 'blocks') return blocksCaption(period);
-  if (!period.samples.some(({ numbers }) => numbers?.has(period.field)) && !period.extremes?.count) return `No numbers in this period.${lateNote(period)}`;
-  if (period.extremes?.steps && period.dense) return `Mean, minimum and maximum in steps of ${duration(period.extremes.step)}.${lateNote(period)}`;
-  return (period.dense ? caption(period, period.field) : '') + lateNote(period);
+  if (!period.samples.some(({ numbers }) => numbers?.has(period.field)) && !period.extremes?.count) return 'No numbers in this period.';
+  if (period.extremes?.steps && period.dense) return `Mean, minimum and maximum in steps of ${duration(period.extremes.step)}.`;
+  return period.dense ? caption(period, period.field) : '';
 }
 
 function linePanel(name, lines, plot) {

@@ -42,8 +42,7 @@ async function periodOf({ key, member, kind }, lane, { clock, now }, before, sig
   const { span, dense, grid } = lane;
   if (kind === 'blocks') return { span, ...await readBlocks(lane, clock, before?.blocks && before, signal) };
   if (kind === 'states') return { span, ...await readStates(lane, member, { ...span, to: min(span.to, max(now, lane.end)) }, clock, signal) };
-  const counted = dense || (clock === 'object' && grid.from <= grid.to); // only aggregates count late readings
-  return { ...lane, field: member, extremes: counted ? await readExtremes(key, member, grid, clock, signal).catch(orError) : null };
+  return { ...lane, field: member, extremes: dense ? await readExtremes(key, member, grid, clock, signal).catch(orError) : null };
 }
 
 // The lines of one key, and the members that it offers.

@@ -50,35 +50,18 @@ static void emit_version(struct emit *out, const char *member, uint64_t version)
     emit_char(out, ',');
 }
 
-static void emit_late(struct emit *out, const struct detection_event *times, const struct detection_event *commits)
-{
-    if (times->version == 0)
-        return;
-    emit_text(out, "\"late\":{");
-    emit_times(out, "first", times->first_ns);
-    emit_char(out, ',');
-    emit_times(out, "last", times->last_ns);
-    emit_char(out, ',');
-    emit_times(out, "first_commit", commits->first_ns);
-    emit_char(out, ',');
-    emit_times(out, "last_commit", commits->last_ns);
-    emit_text(out, "},");
-}
-
 void detections__emit(struct emit *out, const struct sluice_answer *page, uint64_t pause_ns, const char *wanted)
 {
     const struct sluice_object found = page->object_count > 0 ? page->objects[0] : (struct sluice_object){0};
     struct bytes merged = {0};
     struct detections detections = {.pause_ns = pause_ns, .events = &merged};
-    struct detection_event event, skipped = {0}, picture = {0}, times = {0}, commits = {0};
+    struct detection_event event, skipped = {0}, picture = {0};
     const char *label, *separator = "";
     for (struct json_text rest = {found.data, found.data_size}; (label = detections_next(&rest, &event)) != NULL;) {
-        struct detection_event *summary = event.label_size == 0                    ? NULL
-                                          : label[0] == DETECTIONS_UNREADABLE[0]   ? &skipped
-                                          : label[0] == DETECTIONS_PICTURE[0]      ? &picture
-                                          : label[0] == DETECTIONS_LATE_TIMES[0]   ? &times
-                                          : label[0] == DETECTIONS_LATE_COMMITS[0] ? &commits
-                                                                                   : NULL;
+        struct detection_event *summary = event.label_size == 0                  ? NULL
+                                          : label[0] == DETECTIONS_UNREADABLE[0] ? &skipped
+                                          : label[0] == DETECTIONS_PICTURE[0]    ? &picture
+                                                                                 : NULL;
         if (summary != NULL)
             detections_widen(summary, event.first_ns, event.last_ns, event.version);
         else if (detections_add_event(&detections, &event, label) != SLUICE_OK)
@@ -98,7 +81,6 @@ void detections__emit(struct emit *out, const struct sluice_answer *page, uint64
     emit_text(out, found.lost ? "],\"incomplete\":true," : "],");
     emit_version(out, "\"skipped_version\":", skipped.version);
     emit_version(out, "\"picture_version\":", picture.version);
-    emit_late(out, &times, &commits);
     detections_deinit(&detections);
     bytes_free(&merged);
 }

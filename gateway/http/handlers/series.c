@@ -88,10 +88,6 @@ static void emit_series(struct emit *out, const struct service_call *call, const
     const size_t count = series->data_size / size;
     emit_text(out, "{\"key\":");
     emit_string(out, series->key, series->key_size);
-    if (series->version != 0) {
-        emit_text(out, ",\"late\":");
-        emit_u64(out, series->version);
-    }
     emit_text(out, series->lost ? ",\"incomplete\":true,\"steps\":[" : ",\"steps\":[");
     for (size_t i = 0; i < count; i++) {
         const void *step = (const char *)series->data + i * size;
@@ -115,7 +111,6 @@ static bool succeeded(struct request *request, const struct sluice_answer *answe
         reply__answer_problem(request, answer);
     else if (request->key_size > 0)
         reply__closed(request, answer);
-    times_warn_if_left_out(&request->call, answer);
     return answer->status == SLUICE_OK;
 }
 

@@ -189,7 +189,6 @@ static void on_drained(struct stream *stream)
 static void open_response(struct table *self, const struct sluice_answer *answer)
 {
     self->opened = true;
-    times_warn_if_left_out(&self->request->call, answer);
     stream__open(&self->stream, self->request);
     self->stream.drained = on_drained;
     struct MHD_Response *response = stream__response(&self->stream);

@@ -166,10 +166,8 @@ void service_series(struct service_call *call, struct sluice_series *series, con
                     sluice_done done, void *arg)
 {
     const bool allowed = (series->prefix ? allow_prefix : service_allow_key)(call, series->key, series->key_size);
-    struct step_options all = *options;
-    all.counts_late = series->by_object_time && series->step_ns != 0 && !options->detections && !options->values;
     if (proceed(call, allowed, &series->call, done, arg))
-        sluice__series_with(call->service->client, series, &all, done, arg);
+        sluice__series_with(call->service->client, series, options, done, arg);
 }
 
 static bool allow_snapshot(struct service_call *call, const struct sluice_snapshot *snapshot)

@@ -11,6 +11,8 @@
 
 #include "api/sluice_series.h"
 #include "client/objects/progress.h"
+#include "core/shard/host__.h"
+#include "core/versions/versions__.h"
 #include "protocol/event_time/late.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/upgrade.h"
@@ -225,12 +227,14 @@ struct made {
     uint32_t key;
     uint64_t version, time, object_time;
     bool deleted, late;
+    uint64_t counts_from; /* a commit timestamp; UINT64_MAX: never */
 };
 
 struct all {
     struct made *made;
     size_t count, capacity;
     uint32_t key;
+    uint64_t late_since; /* of that key's shard */
 };
 
 static bool gather(void *arg, const struct version *version)
@@ -241,12 +245,14 @@ static bool gather(void *arg, const struct version *version)
         all->made = realloc(all->made, all->capacity * sizeof(*all->made));
         ASSERT(all->made != NULL);
     }
+    const bool late = (version->flags & VERSION_LATE) != 0;
     all->made[all->count++] = (struct made){.key = all->key,
                                             .version = version->version,
                                             .time = version->time,
                                             .object_time = version->object_time,
                                             .deleted = (version->flags & VERSION_TOMBSTONE) != 0,
-                                            .late = (version->flags & VERSION_LATE) != 0};
+                                            .late = late,
+                                            .counts_from = late ? all->late_since : version->time};
     return true;
 }
 
@@ -257,6 +263,7 @@ static void gather_key(struct all *all, uint32_t key, uint32_t node)
     const struct slice slice = {name, sim_key_name(key, name)};
     struct versions *versions = host_group_versions(sim.nodes[node].host, sim_group_of_key(key));
     all->key = key;
+    all->late_since = versions->late.since ?: UINT64_MAX;
     if (versions_history(versions, slice, &span, gather, all) != SLUICE_OK)
         sim_fail("node %u cannot show the history of key %u", node, key);
 }
@@ -269,7 +276,7 @@ static void compare(const struct all *all, size_t first, uint32_t key, uint32_t 
     if (other.count != all->count - first)
         sim_fail("node %u has %zu versions of key %u, and not %zu", node, other.count, key, all->count - first);
     for (size_t i = 0; i < other.count; i++)
-        if (other.made[i].late != all->made[first + i].late ||
+        if (other.made[i].counts_from != all->made[first + i].counts_from ||
             other.made[i].object_time != all->made[first + i].object_time)
             sim_fail("node %u takes version %llu of key %u for %s, another one does not", node,
                      (unsigned long long)other.made[i].version, key, other.made[i].late ? "late" : "in time");
@@ -279,9 +286,17 @@ static void compare(const struct all *all, size_t first, uint32_t key, uint32_t 
 static int by_time(const void *left, const void *right)
 {
     const struct made *a = left, *b = right;
-    if (a->time != b->time)
-        return a->time < b->time ? -1 : 1;
+    if (a->counts_from != b->counts_from)
+        return a->counts_from < b->counts_from ? -1 : 1;
     return (a->key > b->key) - (a->key < b->key);
+}
+
+static bool is_upgraded(void)
+{
+    for (uint32_t id = 1; id <= sim.node_count; id++)
+        if (sim.nodes[id].host != NULL && sim.nodes[id].host->level < COUNTS_LATE_LEVEL)
+            return false;
+    return true;
 }
 
 static void gather_all(struct all *all)
@@ -305,7 +320,8 @@ static void gather_all(struct all *all)
     for (size_t i = 0; i < all->count; i++) {
         const struct made *made = &all->made[i];
         sim.totals.late += made->late;
-        if (made->late && sim_founded_level() >= COUNTS_LATE_LEVEL)
+        if (made->late &&
+            (sim_founded_level() >= COUNTS_LATE_LEVEL || (made->counts_from == UINT64_MAX && is_upgraded())))
             sim_fail("version %llu of key %u does not count", (unsigned long long)made->version, made->key);
         if (made->late && made->object_time + sim.lateness_min >= made->time && made->object_time > reported)
             sim_fail("version %llu of key %u is late, and no lateness of its pool was that short",
@@ -340,11 +356,12 @@ static void judge(const struct sim_sight *sight, const struct all *all)
     bool ever = sight->since == 0 && shows(sight, shown);
     for (size_t i = 0; i < all->count; i++) {
         const struct made *made = &all->made[i], **best = &shown[made->key];
-        if (!made->late && made->object_time <= sight->at &&
-            (*best == NULL || made->object_time >= (*best)->object_time))
+        if (made->counts_from != UINT64_MAX && made->object_time <= sight->at &&
+            (*best == NULL || made->object_time > (*best)->object_time ||
+             (made->object_time == (*best)->object_time && made->version > (*best)->version)))
             *best = made;
-        bool whole = i + 1 == all->count || all->made[i + 1].time > made->time;
-        if (whole && (i + 1 == all->count || all->made[i + 1].time > sight->since))
+        bool whole = i + 1 == all->count || all->made[i + 1].counts_from > made->counts_from;
+        if (whole && (i + 1 == all->count || all->made[i + 1].counts_from > sight->since))
             ever = ever || shows(sight, shown);
     }
     if (!ever)
@@ -364,8 +381,8 @@ static void judge_aggregate(const struct sim_sight *sight, const struct all *all
     const uint32_t key = (uint32_t)__builtin_ctz(sight->keys);
     uint64_t count = 0;
     for (const struct made *made = all->made; made < all->made + all->count; made++)
-        count += made->key == key && !made->late && !made->deleted && made->object_time <= sight->at &&
-                 (made->time <= sight->cut || (sight->fixed && was_on_time(made)));
+        count += made->key == key && !made->deleted && made->object_time <= sight->at &&
+                 (made->counts_from <= sight->cut || (sight->fixed && was_on_time(made)));
     if (sight->cut < sight->since)
         sim_fail("the cut of an aggregate is before an acknowledged write");
     if (count != sight->versions[key])

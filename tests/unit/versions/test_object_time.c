@@ -22,6 +22,7 @@ struct model {
     struct twin twin;
     struct made made[MODEL_MAX];
     size_t count;
+    uint64_t since;     /* late versions count from then on; 0: not yet */
     bool indexed[KEYS]; /* has the key had an object time? */
 };
 
@@ -33,12 +34,22 @@ static bool behind(const struct made *a, const struct made *b)
     return a->object_time != b->object_time ? a->object_time > b->object_time : a->version > b->version;
 }
 
+static bool counts(const struct model *self, const struct made *made, uint64_t known)
+{
+    if (!made->late)
+        return true;
+    for (const struct made *later = made + 1; later < self->made + self->count && later->time < self->since; later++)
+        if (later->key == made->key && !later->late && later->object_time == made->object_time)
+            return false;
+    return self->since != 0 && known >= self->since && !(made->tombstone && made->object_time == 1);
+}
+
 static const struct made *shown(const struct model *self, int key, uint64_t time, uint64_t known)
 {
     const struct made *best = NULL;
     for (size_t i = 0; i < self->count; i++) {
         const struct made *made = &self->made[i];
-        if (made->key == key && !made->late && made->object_time <= time && made->time <= known &&
+        if (made->key == key && made->object_time <= time && made->time <= known && counts(self, made, known) &&
             (best == NULL || behind(made, best)))
             best = made;
     }
@@ -59,6 +70,14 @@ static void check(const struct made *wanted, const struct version *got, bool wit
     cr_assert_eq(got->value != NULL, with_value);
     if (with_value && !wanted->tombstone)
         cr_assert(got->value_size == (uint32_t)size && memcmp(got->value, value, (size_t)size) == 0);
+}
+
+static uint64_t last_late_time(const struct model *self, int key)
+{
+    for (size_t i = self->count; i-- > 0;)
+        if (self->made[i].key == key && self->made[i].late)
+            return self->made[i].object_time;
+    return 0;
 }
 
 static void apply(struct model *self)
@@ -84,7 +103,9 @@ static void apply(struct model *self)
             uint64_t low = now > SPREAD ? now - SPREAD : 1;
             made->object_time = random_below(&self->random, 20) == 0 ? 1 + random_below(&self->random, 1000000)
                                                                      : low + random_below(&self->random, 2 * SPREAD);
-            made->late = random_below(&self->random, 8) == 0;
+            made->late = self->since == 0 && made->object_time < now && random_below(&self->random, 3) == 0;
+            if (random_below(&self->random, 4) == 0)
+                made->object_time = last_late_time(self, key) ?: made->object_time;
             self->indexed[key] = true;
         }
         int size = snprintf(values[i], sizeof(values[i]), "%d.%llu", key, (unsigned long long)made->version);
@@ -95,7 +116,9 @@ static void apply(struct model *self)
                                     .tombstone = made->tombstone,
                                     .object_time = made->object_time,
                                     .flags = (self->indexed[key] ? VERSION_OBJECT_TIME : 0u) |
-                                             (made->late ? VERSION_LATE : 0u)};
+                                             (!made->late              ? 0u
+                                              : made->version % 3 == 0 ? VERSION_DELAYED
+                                                                       : VERSION_LATE)};
     }
     cr_assert_eq(twin_apply(&self->twin, now, puts, count, NULL, 0), SLUICE_OK);
     self->count += count;
@@ -179,11 +202,13 @@ static void read_history(struct model *self)
     int key = (int)random_below(&self->random, KEYS);
     struct versions_timeline span = {.from = some_time(self),
                                      .to = some_time(self),
+                                     .known = some_known(self) ?: 1,
                                      .descending = random_below(&self->random, 2) == 0,
                                      .values = random_below(&self->random, 2) == 0};
     for (size_t i = 0; i < self->count; i++) {
         const struct made *made = &self->made[i];
-        if (made->key == key && !made->late && made->object_time >= span.from && made->object_time <= span.to)
+        if (made->key == key && made->object_time >= span.from && made->object_time <= span.to &&
+            counts(self, made, span.known))
             expectation->wanted[expectation->count++] = made;
     }
     qsort(expectation->wanted, expectation->count, sizeof(expectation->wanted[0]), in_order);
@@ -223,6 +248,9 @@ static void run(enum twin_kind kind, uint64_t hot_bytes_max, int steps)
     }
     for (int step = 0; step < steps && self->count + 3 < MODEL_MAX; step++) {
         uint64_t what = random_below(&self->random, 100);
+        if (step == steps / 2)
+            self->since = self->twin.time + 1;
+        versions_set_late(self->twin.versions, (struct versions_late){self->since, self->since}); /* also if reopened */
         if (what < 40)
             apply(self);
         else if (what < 80)

@@ -187,6 +187,17 @@ def test_final_results_change_only_with_backfill(cluster, client):
     assert readings(cluster, "final/a") == exported(cluster, "final/") == [2]
 
 
+@pytest.mark.deep
+def test_a_key_can_have_any_number_of_withdrawals(cluster, client):
+    client.put_many(rows("often", range(2200)))
+    before = client.put("often", 2200, event_time=minute(2200)).time_ns
+    with ThreadPoolExecutor(16) as pool:
+        assert sum(pool.map(lambda number: client.withdraw("often", minute(number), minute(number)), range(1, 2200, 2))) == 1100
+    assert readings(cluster, "often") == list(range(0, 2201, 2))
+    assert readings(cluster, "often", at=before) == list(range(2201))
+    assert client.get("often", event_time=minute(2199)).value == b"2198"
+
+
 def test_grpc_replaces_and_withdraws(cluster, client):
     client.put_many(rows("rpc", [1, 2, 3]))
     before = client.get("rpc").time_ns

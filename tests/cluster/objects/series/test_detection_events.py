@@ -6,17 +6,9 @@ import random
 
 import pytest
 import sluice
-from harness import Empty
 from lambda_upload import install_lambda
-from mixed import held
 
 T0, SECOND = 1_700_000_000 * 10**9, 10**9
-
-
-@pytest.fixture
-def held_client():
-    with held(Empty(nodes=1)) as site, sluice.Client(site.url, timeout=60) as client:
-        yield client
 
 
 def pages_of(client, key, **query):
@@ -92,33 +84,11 @@ def detect(frame, context):
     assert [each["label"] for each in page["events"]] == ["fox"] and "closed" not in page
 
 
-def test_late_results_in_any_order_have_events_of_their_own(held_client, pool):
-    client = held_client
-    chance, key = random.Random(os.environ.get("SLUICE_SEED", "1")), f"{pool}/found"
-    client.request("PUT", f"/v1/pools/{pool}", json={"shards": 1, "lateness": "1h"})
-    boxes = [[chance.choice("ab"), T0 + second * SECOND, T0 + second * SECOND, version, version] for version, second in enumerate(chance.sample(range(150), 60), 1)]
-    for label, time, _, score, _ in boxes:
-        with pytest.warns(sluice.InputWarning):
-            client.put(key, [{"box": 0, "label": label, "score": score}], event_time=time)
-    client.put(key, [{"box": 0, "label": "on time"}])
-    commits = [each.time_ns for each in client.history(key)]
-    for first, bounds in (0, {}), (20, {"from": T0 + 30 * SECOND, "to": T0 + 120 * SECOND}):
-        wanted = [each for each in boxes[first:] if not bounds or bounds["from"] <= each[1] <= bounds["to"]]
-        [page] = pages_of(client, key, late_since=commits[first], **bounds)
-        assert merged([each["label"], int(each["first_ns"]), int(each["last_ns"]), each["score"], each["version"]] for each in page["events"]) == merged(wanted)
-        assert [int(page["late"][f"{name}_ns"]) for name in ("first", "last", "first_commit", "last_commit")] == [
-            min(each[1] for each in wanted), max(each[1] for each in wanted), commits[wanted[0][4] - 1], commits[wanted[-1][4] - 1]]
+def test_late_results_need_no_request_of_their_own(client, pool):
+    key = f"{pool}/found"
+    client.put_pool(pool, shards=1, lateness="1h")
+    with pytest.warns(sluice.InputWarning):
+        client.put(key, [{"box": 0, "label": "fox"}], event_time=T0)
+    assert [[each["label"] for each in page["events"]] for page in pages_of(client, key) + pages_of(client, key, late_since=1)] == [["fox"], []]
     with pytest.raises(sluice.Invalid, match="needs clock=object"):
         pages_of(client, key, late_since=1, clock="platform")
-
-
-@pytest.mark.long
-def test_late_results_are_found_after_retention_has_removed_earlier_ones():
-    with held(Empty(nodes=1, sluiced_options=["--history-ms-min", "100"])) as site, sluice.Client(site.url, timeout=60) as client:
-        client.request("PUT", "/v1/pools/found", json={"shards": 1, "lateness": "1h", "retention": {"count": 2}})
-        for label in "abcd":
-            with pytest.warns(sluice.InputWarning):
-                client.put("found/gate", [{"box": 0, "label": label}], event_time=T0)
-        site.wait_for(lambda: site.http().call("GET", "/v1/objects/found/gate?version=2").status == 410, 60, "retention removes nothing")
-        [page] = pages_of(client, "found/gate", late_since=1, gaps="true", **{"from": T0})
-        assert [each["label"] for each in page["events"]] == ["c", "d"] and page["incomplete"]

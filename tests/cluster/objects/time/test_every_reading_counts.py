@@ -66,7 +66,7 @@ def test_replicas_agree_on_what_counts_before_and_after_the_level_rises(stop):
         client.put("farm/a", 3, event_time=PAST + 3)
         for node in cluster.nodes.values():
             node.kill()
-            assert readings(client, "farm/a") == [(PAST + 2, 2), (PAST + 3, 3)]
+            assert readings(client, "farm/a") == [(PAST + 1, 1), (PAST + 2, 2), (PAST + 3, 3)]
             node.start()
             cluster.wait_ready(60)
 

@@ -12,7 +12,7 @@ from backup_tools import blocks
 from history_kit import hasty, pool, wait_until_trimmed
 from lambda_upload import install_lambda
 from mirror_sites import Mirror, Site
-from reading_kit import check_present, listing, read, reading, report, restored
+from reading_kit import listing, read, reading, report, restored
 from waiting import wait_for
 
 SECOND = 10**9
@@ -40,6 +40,21 @@ def stores():
         yield source, target
 
 
+def readings_with_late(source, key, at):
+    """A source at level 7 hides its late versions. The target has those that the backup has, and counts them."""
+    found = source.ask("GET", f"history/{key}?clock=event&to={at}&order=desc&limit=1")
+    since = max((int(each["object_time_ns"]) for each in found.json.get("versions", [])), default=0)
+    late = [each for each in source.ask("GET", f"history/{key}").json.get("versions", []) if each.get("late") and since <= int(each["object_time_ns"]) <= int(at)]
+    return reading(source, key, at), *(read(source, key, f"version={each['version']}") for each in late if "sluice/superseded" not in each.get("labels", {}))
+
+
+def check_present(source, target, keys):
+    now = target.now()
+    for key in keys:
+        found = reading(target, key, now)
+        assert read(target, key) == read(source, key) and (found == reading(source, key, now) or found in readings_with_late(source, key, now)), key
+
+
 def test_a_backup_has_one_more_version_for_a_key_that_needs_it(stores, tmp_path):
     source, target = stores
     now = source.now()
@@ -61,6 +76,8 @@ def test_a_backup_has_one_more_version_for_a_key_that_needs_it(stores, tmp_path)
 
     check_present(source, target, [f"late/{key}" for key in ("ordered", "once", "plain", "flushed", "only", "deleted", "hidden")] + ["swapped/k"])
     now = target.now()
+    mixed.upgrade(source)
+    wait_for(lambda: reading(source, "late/only", now) == read(source, "late/only"))
     for prefix in "late/", "swapped/":
         assert listing(target, prefix, now) == listing(source, prefix, now) != []
     assert [reading(target, "swapped/k", PAST + after) for after in (3, 5, 8)] == [410] * 3
@@ -327,7 +344,8 @@ def test_random_histories_have_their_readings_and_no_wrong_past(stores, tmp_path
         queries += [f"{clock}at={at}" for at in (*times, target.now()) for clock in ("", "clock=event&")]
         for key in keys:
             for query in queries:
-                assert read(target, key, query) in (410, read(source, key, query)), (key, query, json.dumps(source.ok("GET", f"history/{key}")))
+                found, at = read(target, key, query), query.partition("clock=event&at=")[2]
+                assert found in (410, read(source, key, query)) or (at and found in readings_with_late(source, key, at)), (key, query, json.dumps(source.ok("GET", f"history/{key}")))
 
     write(8)
     source.cli("backup", "--no-history", tmp_path)
@@ -335,7 +353,8 @@ def test_random_histories_have_their_readings_and_no_wrong_past(stores, tmp_path
     compare()
     check_present(source, target, [key for key in keys if key.startswith("late/") or not repeats_held_time(source, key, held)])
     if not holds:
-        assert listing(target, "", times[-1]) == listing(source, "", times[-1])
+        assert listing(target, "any/", times[-1]) == listing(source, "any/", times[-1])
+        assert {key for key, _ in listing(target, "late/", times[-1])} == {key for key in keys[:30] if reading(target, key, times[-1]) != 404}
     write(2)
     source.cli("backup", "--since", tmp_path, tmp_path)
     target.cli("restore", tmp_path)

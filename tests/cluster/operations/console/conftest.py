@@ -4,7 +4,6 @@ import pytest
 from browser import LAN_HOST, Browser
 from footage import Footage
 from harness import Empty
-from mixed import held
 
 
 @pytest.fixture(scope="session")
@@ -18,15 +17,6 @@ def three_nodes():
 def lan():
     """One node, whose gateway also answers to LAN_HOST."""
     cluster = Empty(nodes=1)
-    cluster.gateway.command += ["--allow-host", LAN_HOST]
-    with cluster:
-        yield cluster
-
-
-@pytest.fixture(scope="session")
-def held_lan():
-    """The same at the last release's level, where a shard hides late readings."""
-    cluster = held(Empty(nodes=1))
     cluster.gateway.command += ["--allow-host", LAN_HOST]
     with cluster:
         yield cluster

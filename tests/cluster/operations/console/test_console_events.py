@@ -23,10 +23,6 @@ window.update = async () => {
   await found.update([{key: 'camera', detectors: [{key}]}], null, () => {});
   return [...found.events.map(({label}) => label), ...found.problems.values()];
 };
-window.updateLate = async () => {
-  await found.updateLate([{key, stream: key, detectors: [{key}]}], () => {});
-  return found.events.map(({label}) => label);
-};
 """
 
 
@@ -155,28 +151,9 @@ def test_added_keys_outside_the_prefix_say_what_they_have_and_are_followed(page,
     page.see_exactly(".stage .name", ["outside/sensor"])
 
 
-def test_only_pools_with_a_lateness_are_polled_for_late_results(page, held_lan):
-    lan = held_lan
-    call_json(lan.http(), "PUT", "/v1/pools/polled", {"shards": 1})
-    follow(page, lan, "polled/found", "(url, fetch) => ++window.requests && fetch(url)")
-
-    def poll():
-        return page.run("window.requests = 0; const labels = await updateLate(); return [requests, ...labels]")
-
-    assert [poll(), poll()] == [[1], [0]]
-    call_json(lan.http(), "PATCH", "/v1/pools/polled", {"lateness": "500ms"})
-    lan.wait_for(lambda: put_result(lan.http(), "polled/found", 1, "fox") or lan.http().call("GET", "/v1/history/polled/found").json["versions"][-1].get("late"),
-                 30, "nothing is late")
-    assert poll() == [1, "fox"]
-    put_result(lan.http(), "polled/found", 2, "owl")
-    call_json(lan.http(), "PATCH", "/v1/pools/polled", {"lateness": 0})
-    assert [poll(), poll()] == [[1, "owl", "fox"], [0, "owl", "fox"]]
-
-
 @pytest.mark.long_variants("pictures")
 @pytest.mark.parametrize("kind", ["video", "pictures"])
-def test_a_recording_beyond_the_lateness_has_events_that_play_and_download(page, held_lan, footage, tmp_path, kind):
-    lan = held_lan
+def test_a_recording_beyond_the_lateness_has_events_that_play_and_download(page, lan, footage, tmp_path, kind):
     http, camera, found = lan.http(), f"late-{kind}/gate", f"late-{kind}/found"
     call_json(http, "PUT", f"/v1/pools/late-{kind}", {"shards": 1, "lateness": "1s"})
     if kind == "video":
@@ -186,10 +163,9 @@ def test_a_recording_beyond_the_lateness_has_events_that_play_and_download(page,
     for key, number, label in (found, 3 * MINUTE, "fox"), (found, 5, "fox"), (found, 1440 * MINUTE, "tomorrow"), (f"{found}2", MINUTE, "cat"):
         put_result(http, key, number, label, Sluice_Labels=f"frame={camera}")
     put(http, f"{found}2", "{}", "application/json")
-    assert all(each["late"] for key in (camera, found) for each in http.call("GET", f"/v1/history/{key}").json["versions"])
     page.open(lan.http_port, f"cameras?prefix=late-{kind}/&at={time_of(5)}&from={time_of(0)}&to={time_of(11)}", LAN_HOST)
     page.see_exactly("#found, .event .label", ["3 events", "fox", "cat", "fox"])
-    page.find(f"#slider[data-from='{time_of(0)}'][data-to='{time_of(3 * MINUTE)}']")
+    page.find(f"#slider[data-from='{time_of(0)}']")
     assert page.attributes(".lane path:first-child", "d")[0].count("M") == 3
     page.see(".box:not(.held)", "fox")
     page.find(".event canvas")

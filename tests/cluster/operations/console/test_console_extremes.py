@@ -50,8 +50,7 @@ def test_plain_numbers_show_their_peak_by_both_clocks_and_zoomed_in(page, lan):
     assert page.run(PLOTTED).count(95) == 1
 
 
-def test_a_plot_by_event_time_counts_the_late_readings_that_it_leaves_out(page, held_lan):
-    lan = held_lan
+def test_a_plot_by_event_time_has_the_late_readings(page, lan):
     lan.cli("pool", "put", "strict", "--shards", "1")
     for second in 0, 2:
         put(lan.http(), "strict/barn", "20", Sluice_Object_Time=f"{START + second}s")
@@ -59,4 +58,4 @@ def test_a_plot_by_event_time_counts_the_late_readings_that_it_leaves_out(page, 
     lan.wait_for(lambda: lan.http().put("strict/other", "1", Sluice_Object_Time=f"{START}s").json.get("late"), 30, "nothing is late")
     put(lan.http(), "strict/barn", "95", Sluice_Object_Time=f"{START + 1}s")
     page.open(lan.http_port, "objects?prefix=strict/&key=strict/barn&clock=object")
-    page.see("#plot .note", "2 versions. The plot leaves out 1 late reading from before 0.8.0. Import them again")
+    page.see("#plot .note", "3 versions.")
