@@ -936,7 +936,7 @@ paths:
         - $ref: "#/components/parameters/Key"
         - {name: from, in: query, description: Earliest event time., schema: {type: string}}
         - {name: to, in: query, description: Latest event time., schema: {type: string}}
-        - {name: backfill, in: query, description: "Override the pool's lateness, instead of returning 422. This changes final results, and needs the admin role for the key.", schema: {type: boolean, default: false}}
+        - {name: backfill, in: query, deprecated: true, description: "Requires the admin role for the key. Without that role, a range that begins at a final time gets 422.", schema: {type: boolean, default: false}}
         - $ref: "#/components/parameters/Timeout"
       responses:
         "200":
@@ -3372,7 +3372,7 @@ components:
     StepStates: {name: states, in: query, description: "Instead of statistics, give the time in each state. A state lasts until the next reading.", schema: {type: boolean, default: false}}
     StepIncrease: {name: increase, in: query, description: "Also compute the increase of a counter.", schema: {type: boolean, default: false}}
     StepGaps: {name: gaps, in: query, description: "If versions after `from` have been removed, mark the series as `incomplete`, instead of 410.", schema: {type: boolean, default: false}}
-    BulkBackfill: {name: backfill, in: query, description: "The records are history, so the nodes do not report them as late. With `replace`, it allows event times that are older than the pool's lateness. It needs the admin role for the keys.", schema: {type: boolean, default: false}}
+    BulkBackfill: {name: backfill, in: query, description: "The records are history, so the nodes do not report them as late. It needs the admin role for the keys.", schema: {type: boolean, default: false}}
     BulkReplace: {name: replace, in: query, description: "Records supersede their key's other readings of the same event time.", schema: {type: boolean, default: false}}
     BulkEvict: {name: evict, in: query, description: "Store old records even if retention then removes newer readings, instead of leaving them out or returning 422.", schema: {type: boolean, default: false}}
     PointUser: {name: u, in: query, description: "Ignored, because the token names its subject.", schema: {type: string}}

@@ -20,9 +20,7 @@ struct sluice_put_many {
     struct sluice_call call;                /* the timeout is for each step */
     const struct sluice_operation *records; /* puts without conditions, in any pools; borrowed until the answer */
     size_t record_count;
-    /* The records are history, so the nodes do not report them as late. Without it, a replacement of a reading whose
-     * time is final is UNPROCESSABLE. */
-    bool backfill;
+    bool backfill; /* the records are history, so the nodes do not report them as late */
     /* With `position` plus its index, this identifies a record that has no event time. NULL: none. */
     const char *idempotency_key;
     size_t idempotency_key_size;
@@ -64,7 +62,7 @@ struct sluice_withdraw {
     const char *key;
     size_t key_size;
     uint64_t time_from_ns, time_to_ns; /* event times, inclusive; one of them may be 0: open */
-    bool backfill;                     /* as in sluice_put_many */
+    bool backfill;                     /* ignored */
 };
 
 /* Supersedes the key's readings in the range. If the current value is one of them, the newest remaining reading takes

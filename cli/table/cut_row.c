@@ -12,7 +12,6 @@
 struct search {
     struct conversion *conversion;
     const uint64_t *lines, *end;
-    bool backfill;
     uint32_t checksum; /* of the rows so far */
     int code;
 };
@@ -74,7 +73,6 @@ static int supersede(const struct search *self, uint64_t time_ns, const struct b
         cli_key_path(&path, "/v1/withdraw/", key);
         cli_must_status(bytes_printf(&path, "?from=%" PRIu64 "ns&to=%" PRIu64 "ns", time_ns, time_ns));
     }
-    cli_query(&path, "backfill", self->backfill ? "true" : NULL);
     struct http_request request = {
         .method = "POST", .path = cli_text(&path), .what = key, .body = others->data, .body_size = others->size};
     if (others->size > 0)
@@ -150,11 +148,11 @@ static bool visit_row(void *arg)
     return self->code == CLI_OK;
 }
 
-int cut_rows_remove(struct conversion *conversion, const uint64_t *lines, size_t count, bool backfill)
+int cut_rows_remove(struct conversion *conversion, const uint64_t *lines, size_t count)
 {
     if (count == 0)
         return CLI_OK;
-    struct search self = {.conversion = conversion, .lines = lines, .end = lines + count, .backfill = backfill};
+    struct search self = {.conversion = conversion, .lines = lines, .end = lines + count};
     const bool good = table_read(&conversion->table, visit_row, &self);
     return good || self.code != CLI_OK ? self.code : CLI_ERROR;
 }

@@ -10,6 +10,6 @@
 
 /* Reads the table once more, and removes the readings that are a beginning of one of these lines, which are in
  * ascending order. Returns an exit code. */
-int cut_rows_remove(struct conversion *conversion, const uint64_t *lines, size_t count, bool backfill);
+int cut_rows_remove(struct conversion *conversion, const uint64_t *lines, size_t count);
 
 #endif

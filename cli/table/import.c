@@ -23,7 +23,7 @@ struct import {
     struct overlap overlap;
     bool may_overlap; /* the store has keys like those of the file */
     const char *encoding;
-    bool has_time, backfill, replace, store_removed, dry_run, quiet;
+    bool has_time, replace, store_removed, dry_run, quiet;
     uint64_t stored, skipped, removed; /* `skipped` includes `removed` */
     uint64_t displaced, replaced, conflicts;
     uint64_t completed; /* rows that were stored ahead of the others, and are then skipped */
@@ -50,8 +50,7 @@ static const struct argp_option options[] = {
     {"encoding", OPTION_ENCODING, "NAME", 0, "Such as windows-1252 (default: UTF-8 or UTF-16)", 3},
     {"skip-invalid", OPTION_SKIP_INVALID, NULL, 0, "Leave out invalid rows, instead of refusing the file", 4},
     {"replace", OPTION_REPLACE, NULL, 0, "Rows supersede their key's other readings of the same event time", 4},
-    {"backfill", OPTION_BACKFILL, NULL, 0,
-     "With --replace: also replace readings that are older than the pool's lateness. It needs the admin role", 4},
+    {"backfill", OPTION_BACKFILL, NULL, OPTION_HIDDEN, NULL, 4},
     {"evict", OPTION_STORE_REMOVED, NULL, 0,
      "Store all rows, also those that retention has removed before, even if they push newer readings out", 4},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "Print the records, and store nothing", 4},
@@ -88,7 +87,6 @@ static error_t parse_option(int key, char *arg, struct argp_state *state)
         self->replace = true;
         break;
     case OPTION_BACKFILL:
-        self->backfill = true;
         break;
     case OPTION_STORE_REMOVED:
         self->store_removed = true;
@@ -155,7 +153,6 @@ static int post(const struct import *self, const struct bytes *body, bool replac
 {
     struct bytes path = {0};
     append_text(&path, "/v1/bulk");
-    cli_query(&path, "backfill", self->backfill ? "true" : NULL);
     cli_query(&path, "evict", self->store_removed ? "true" : NULL);
     cli_query(&path, "replace", replace ? "true" : NULL);
     struct http_request request = {.method = "POST",
@@ -186,8 +183,6 @@ static int send_body(struct import *self, struct bytes *body)
     self->displaced += count_of(counts, "displaced");
     self->replaced += count_of(counts, "replaced");
     self->conflicts += count_of(counts, "conflicts");
-    if (answer.status == 422 && strstr(cli_text(&answer.body), "backfill") != NULL)
-        cli_complain(&self->common, "to replace readings that are older than the pool's lateness, give --backfill");
     if (answer.status == 422 && strstr(cli_text(&answer.body), "option evict") != NULL)
         cli_complain(&self->common,
                      "sluice pool set raises a limit; --evict stores the rows at the cost of newer ones");
@@ -299,7 +294,7 @@ static int run(struct import *self)
         return self->overlap.code != CLI_OK ? self->overlap.code : CLI_ERROR;
     self->conversion.pattern = unread;
     code = cut_rows_remove(&self->conversion, (const uint64_t *)(const void *)self->overlap.resumed.data,
-                           self->overlap.resumed.size / sizeof(uint64_t), self->backfill);
+                           self->overlap.resumed.size / sizeof(uint64_t));
     if (code == CLI_OK)
         code = send_all(self);
     const char *overtaken = code == CLI_OK && self->stored > 0 ? import_keys_overtaken(&self->keys) : NULL;

@@ -6,7 +6,6 @@ struct withdraw {
     struct cli_common common;
     const char *key;
     char from[CLI_TIME_BYTES], to[CLI_TIME_BYTES];
-    bool backfill;
 };
 
 enum { OPTION_FROM = 0x200, OPTION_TO, OPTION_BACKFILL };
@@ -14,8 +13,7 @@ enum { OPTION_FROM = 0x200, OPTION_TO, OPTION_BACKFILL };
 static const struct argp_option options[] = {
     {"from", OPTION_FROM, "TIME", 0, "Earliest event time", 0},
     {"to", OPTION_TO, "TIME", 0, "Latest event time", 0},
-    {"backfill", OPTION_BACKFILL, NULL, 0,
-     "Override the pool's lateness. This changes final results, and needs the admin role", 0},
+    {"backfill", OPTION_BACKFILL, NULL, OPTION_HIDDEN, NULL, 0},
     {0},
 };
 
@@ -28,7 +26,6 @@ static error_t parse_option(int key, char *arg, struct argp_state *state)
         cli_store_time(state, arg, key == OPTION_FROM ? self->from : self->to);
         return 0;
     case OPTION_BACKFILL:
-        self->backfill = true;
         return 0;
     case ARGP_KEY_ARG:
         if (self->key != NULL)
@@ -65,7 +62,6 @@ int cli_withdraw(int argc, char **argv)
     cli_key_path(&path, "/v1/withdraw/", self.key);
     cli_query(&path, "from", self.from[0] != '\0' ? self.from : NULL);
     cli_query(&path, "to", self.to[0] != '\0' ? self.to : NULL);
-    cli_query(&path, "backfill", self.backfill ? "true" : NULL);
     struct http_request request = {.method = "POST", .path = cli_text(&path), .what = self.key};
     const int code = http_call(&self.common, &request, &answer);
     json_auto_t *counts = code == CLI_OK ? http_json(&self.common, &answer) : NULL;

@@ -140,7 +140,9 @@ void sluice_put_many(struct sluice_client *client, const struct sluice_put_many 
 void sluice_import(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,
                    struct sluice_bulk_losses *losses, sluice_done done, void *arg)
 {
-    sluice__import_each(client, request, flags, losses, NULL, done, arg);
+    struct sluice_put_many allowed = *request;
+    allowed.backfill |= (flags & SLUICE_IMPORT_REPLACE) != 0;
+    sluice__import_each(client, &allowed, flags, losses, NULL, done, arg);
 }
 
 void sluice__import_each(struct sluice_client *client, const struct sluice_put_many *request, uint32_t flags,

@@ -12,6 +12,7 @@
 
 #include "api/sluice_series.h"
 #include "client/bulk/bulk__.h"
+#include "client/bulk/refusals.h"
 #include "client/lambda/backfill/replacing.h"
 
 #define ATTEMPTS_MAX    32U /* each may leave a spare */
@@ -21,7 +22,7 @@
 struct withdrawal {
     struct task task;
     struct withdrawn_range range;
-    bool backfill;
+    bool is_admin;
     uint64_t end_ns; /* see sluice__withdraw_until; 0: none */
     uint64_t count;
     bool hits_current;
@@ -195,8 +196,7 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
     struct withdrawal *self = arg;
     if (answer->status == BULK_LATE) {
         fail(self, SLUICE_UNPROCESSABLE,
-             "the range begins earlier than the pool's lateness allows; the option backfill withdraws it all the same, "
-             "and changes results that were final");
+             "the range begins at a time that is final, so withdrawing it needs the admin role for the key");
     } else if (answer->status == BULK_TIME_TAKEN) {
         fail(self, SLUICE_UNPROCESSABLE, "a key can have only 1024 withdrawals until all nodes are upgraded");
     } else if (answer->status == BULK_OUT_OF_TURN && self->attempts < ATTEMPTS_MAX) {
@@ -218,7 +218,7 @@ static void on_withdrawn(void *arg, const struct sluice_answer *answer)
 static void put_withdrawal(struct withdrawal *self, enum bulk_room room)
 {
     const struct bulk_condition condition = {
-        .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->backfill, .ceiling = self->ceiling, .room = room};
+        .guarded = true, .ties = BULK_TIES_MAX - 1, .backfill = self->is_admin, .ceiling = self->ceiling, .room = room};
     const struct sluice_object empty = {.key = self->key,
                                         .key_size = self->key_size,
                                         .content_type = "",
@@ -347,15 +347,15 @@ static void on_counted(void *arg, const struct sluice_answer *answer)
         read_current(self, store);
 }
 
-void sluice__withdraw_until(struct sluice_client *client, const struct sluice_withdraw *request, uint64_t end_ns,
-                            sluice_done done, void *arg)
+static void begin(struct sluice_client *client, const struct sluice_withdraw *request, bool is_admin, uint64_t end_ns,
+                  sluice_done done, void *arg)
 {
     struct withdrawal *self = task__create(client, sizeof(*self), &request->call, done, arg);
     if (self == NULL)
         return;
     self->range =
         (struct withdrawn_range){request->time_from_ns, request->time_to_ns != 0 ? request->time_to_ns : UINT64_MAX};
-    self->backfill = request->backfill;
+    self->is_admin = is_admin;
     self->end_ns = end_ns;
     const char *why = NULL;
     const enum sluice_status status = query__check_key(request->key, request->key_size, false, &why);
@@ -376,5 +376,17 @@ void sluice__withdraw_until(struct sluice_client *client, const struct sluice_wi
 
 void sluice_withdraw(struct sluice_client *client, const struct sluice_withdraw *request, sluice_done done, void *arg)
 {
-    sluice__withdraw_until(client, request, 0, done, arg);
+    begin(client, request, true, 0, done, arg);
+}
+
+void sluice__withdraw_as(struct sluice_client *client, const struct sluice_withdraw *request, bool is_admin,
+                         sluice_done done, void *arg)
+{
+    begin(client, request, is_admin, 0, done, arg);
+}
+
+void sluice__withdraw_until(struct sluice_client *client, const struct sluice_withdraw *request, uint64_t end_ns,
+                            sluice_done done, void *arg)
+{
+    begin(client, request, true, end_ns, done, arg);
 }

@@ -221,7 +221,6 @@ class Client:
         name columns, as in "barn/{sensor}". Its index or `time_column` has the event times, and the other columns of a
         row become a JSON object, unless `value_column` names the one to store as a bare value. A row with only the
         column `value` stays bare in a key that has bare values.
-        With `replace`, `backfill` allows rows that are older than the pool's lateness.
 
         With `replace`, records supersede their key's other readings of the same event time.
         Old records never replace a key's current value. Only with `evict` may they make retention remove newer readings."""

@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/sluice_bulk.h"
 #include "api/sluice_removal.h"
+#include "client/bulk/refusals.h"
 #include "gateway/service/admin/handlers__.h"
 #include "gateway/service/times.h"
 
@@ -70,19 +70,16 @@ static bool read_event_time(struct service_call *call, const char *name, const c
 void removal__withdraw(struct service_call *call)
 {
     const char *key = service_text(call, "key"), *why = NULL;
-    struct sluice_withdraw request = {.size = sizeof(request),
-                                      .call = call->store,
-                                      .key = key,
-                                      .key_size = strlen(key),
-                                      .backfill = service_flag(call, "backfill")};
-    call->facts.backfills = request.backfill;
-    const bool allowed =
-        !request.backfill || auth_key(call->subject, AUTH_ADMIN, key, request.key_size, &why) == SLUICE_OK ||
-        service_refuse(call, SLUICE_FORBIDDEN, "backfill changes final results, and needs the admin role for the key");
+    struct sluice_withdraw request = {
+        .size = sizeof(request), .call = call->store, .key = key, .key_size = strlen(key)};
+    const bool is_admin = auth_key(call->subject, AUTH_ADMIN, key, request.key_size, &why) == SLUICE_OK;
+    call->facts.corrects = is_admin;
+    const bool allowed = is_admin || !service_flag(call, "backfill") ||
+                         service_refuse(call, SLUICE_FORBIDDEN, "backfill needs the admin role for the key");
     if (!allowed || !read_event_time(call, "from", key, &request.time_from_ns) ||
         !read_event_time(call, "to", key, &request.time_to_ns)) {
         service_fail(call, HANDLER_DONE(call));
         return;
     }
-    sluice_withdraw(call->service->client, &request, HANDLER_DONE(call));
+    sluice__withdraw_as(call->service->client, &request, is_admin, HANDLER_DONE(call));
 }

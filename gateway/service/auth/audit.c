@@ -167,6 +167,8 @@ static void emit_line(struct emit *out, const struct service_call *call, const c
         emit_arguments(out, call);
     else if (facts->backfills)
         emit_text(out, ",\"arguments\":{\"backfill\":true}");
+    else if (facts->corrects)
+        emit_text(out, ",\"arguments\":{\"replace\":true}");
     emit_member(out, "code",
                 facts->aborted && call->status == SLUICE_OK ? "aborted" : sluice_status_code(call->status));
     if (facts->http_status != 0) {
@@ -215,8 +217,8 @@ static void write_audit(struct audit *self, const struct service_call *call)
         log_file_drop(self->audit);
     } else if (is_denial(call)) {
         write_line(self->audit, call, "denied", false);
-    } else if (call->subject != NULL &&
-               (operation->role == AUTH_ADMIN || operation->audited || call->store.admin || call->facts.backfills)) {
+    } else if (call->subject != NULL && (operation->role == AUTH_ADMIN || operation->audited || call->store.admin ||
+                                         call->facts.backfills || call->facts.corrects)) {
         bool changes = strcmp(operation->method, "GET") != 0 && operation->role > AUTH_READ;
         write_line(self->audit, call, "admin", changes);
     }

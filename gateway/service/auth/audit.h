@@ -18,6 +18,7 @@ struct audit_facts {
     size_t path_size;
     unsigned http_status;
     bool backfills; /* a bulk write that needs the admin role */
+    bool corrects;  /* an admin's replacement or withdrawal, which may change final readings */
     bool aborted;   /* the client left before it got a response */
 };
 

@@ -38,6 +38,7 @@ struct bulk_stream {
     size_t full;    /* chunks that take no more records */
     bool last_open; /* the last chunk is not one of them */
     bool sending, starting, has_sent;
+    bool lacks_admin;        /* it replaces readings of a key without that role, and so none that are final */
     bool unrepeatable;       /* a record has neither an event time nor an idempotency key */
     bool has_relative_clock; /* a record's event time was a bare number of at most a second */
     bool has_history;        /* a record was older than its pool's lateness */
@@ -241,10 +242,13 @@ static void send_next(struct bulk_stream *self)
         if (!pay_rate(self))
             return;
         struct sluice_operation *puts = (void *)self->first->puts.data;
+        const bool replaces_final = self->options.replace && !self->lacks_admin;
+        self->call->facts.corrects |= replaces_final;
         const struct sluice_put_many request = {.call = self->call->store,
                                                 .records = puts,
                                                 .record_count = self->first->puts.size / sizeof(*puts),
-                                                .backfill = self->options.backfill || self->has_history,
+                                                .backfill =
+                                                    self->options.backfill || self->has_history || replaces_final,
                                                 .idempotency_key = self->options.idempotency_key,
                                                 .idempotency_key_size = strlen(self->idempotency_key),
                                                 .position = self->stored + self->skipped,
@@ -269,13 +273,18 @@ static void close_chunk(struct bulk_stream *self)
 
 /* --- From the transport --- */
 
+static bool is_admin(const struct bulk_stream *self, const struct sluice_operation *put)
+{
+    const char *why = NULL;
+    return auth_key(self->call->subject, AUTH_ADMIN, put->key, put->key_size, &why) == SLUICE_OK;
+}
+
 static bool allow(struct bulk_stream *self, struct sluice_operation *put, struct timestamp time)
 {
     struct service_call *call = self->call;
-    const char *why = NULL;
     if (!service_allow_operation(call, put, call->service->options->value_bytes_max))
         return false;
-    if (self->options.backfill && auth_key(call->subject, AUTH_ADMIN, put->key, put->key_size, &why) != SLUICE_OK)
+    if (self->options.backfill && !is_admin(self, put))
         return service_refuse(call, SLUICE_FORBIDDEN, "backfill needs the admin role for the key");
     if (!put->has_object_time)
         return true;
@@ -343,7 +352,7 @@ static bool exceeds_lateness(const struct bulk_stream *self, const struct sluice
 /* This spares the store the records that it would certainly refuse. */
 static bool is_timely(const struct bulk_stream *self, const struct sluice_operation *put)
 {
-    return self->options.refused == NULL || !self->options.replace || self->options.backfill ||
+    return self->options.refused == NULL || !self->options.replace || is_admin(self, put) ||
            !exceeds_lateness(self, put) || service_refuse(self->call, SLUICE_INVALID, BULK_LATE_TEXT);
 }
 
@@ -378,6 +387,7 @@ bool bulk_stream_add(struct bulk_stream *self, struct sluice_operation *put, str
         return bulk_stream_refuse(self, self->call->status, self->call->why);
     /* An import of history is no late sensor. */
     self->has_history |= self->options.refused == NULL && !self->options.replace && exceeds_lateness(self, put);
+    self->lacks_admin |= self->options.replace && !is_admin(self, put);
     self->unrepeatable |= !put->has_object_time && self->options.idempotency_key == NULL;
     bulk_rate_add(&self->rate, self->call->service->client, put->key, put->key_size);
     self->last_time = put->object_time_ns;

@@ -248,7 +248,6 @@ def sensors(port):
     query = f"/v1/objects/cams/gate?at={early}&clock=object"
     _, headers, _ = call(port, "GET", query, 200)
     wants((headers["sluice-version"], headers["sluice-closed"]) == ("3", "false"), f"at first came {headers}")
-    call(port, "POST", "/v1/withdraw/cams/gate?to=2001-01-01T00:00Z", 422)
     time.sleep(1.1)
     for path in (query, query + "&consistency=linearizable"):
         _, headers, _ = call(port, "GET", path, 200)
@@ -796,6 +795,7 @@ def service(port):
 
 
 def tokens(port, open_port):
+    call(port, "POST", "/v1/withdraw/cams/gate?to=2001-01-01T00:00Z", 422, None, ("Authorization: Bearer writer-token-0123456789",))
     admin = ("Authorization: Bearer admin-token-0123456789",)
     new = b'{"subject":"barn","grants":["write:farm/"],"expires_in":"1h"}'
     Cluster.wait_for(lambda: Http(port).call("GET", "/v1/tokens", Authorization="Bearer admin-token-0123456789").status == 200, 20, "the tokens are not read")
@@ -838,7 +838,7 @@ def guarded(cluster):
     port, grpc = free_ports(2)
     tokens = cluster.directory / "tokens.json"
     tokens.write_text(json.dumps({"tokens": [{"token": "reader-token-0123456789", "role": "read", "prefix": "farm/", "subject": "reader"},
-                                             {"token": "admin-token-0123456789", "role": "admin"}]}))
+                                             {"token": "writer-token-0123456789", "role": "write", "prefix": "cams/"}, {"token": "admin-token-0123456789", "role": "admin"}]}))
     os.chmod(tokens, 0o600)
     process = Process("guarded", [BUILD / "sluice-gateway", "--listen", f"127.0.0.1:{port}", "--grpc", f"127.0.0.1:{grpc}", "--nodes", ",".join(cluster.addresses.values()),
                                   "--tokens", tokens], cluster.directory / "guarded.log").start()

@@ -77,6 +77,18 @@ def test_a_bulk_write_is_logged_only_with_backfill(server, stubs):
     assert "bulk/plain" not in server.audit.read_text()
 
 
+def test_only_an_admin_corrects_final_readings_and_that_is_logged(server, shared_store):
+    shared_store.cli("pool", "put", "final", "--lateness", "1h", "--shards", 1)
+    row = '{"key": "final/a", "object_time": "2024-01-01T00:00:00Z", "data": "MQ=="}\n'
+    for role, status in ("write", 422), ("admin", 200):
+        token = f"Bearer {server.root.create(f'{role}:final/', subject=role).token}"
+        for target, body in ("bulk", row), ("bulk?replace=true", row.replace("MQ", "Mg")), ("withdraw/final/a?to=2024-02-01T00:00:00Z", ""):
+            answer = Http(server.port).call("POST", f"/v1/{target}", body, Content_Type="application/x-ndjson", Authorization=token)
+            assert answer.status == (200 if target == "bulk" else status) and (answer.status == 200 or b"admin role" in answer.body), answer.body
+    wait_for_event(server.audit, event="admin", subject="admin", operation="putMany", target="final/a", arguments={"replace": True})
+    wait_for_event(server.audit, event="admin", subject="admin", operation="withdraw", target="final/a")
+
+
 def test_a_line_names_the_quota_or_the_lambda_and_a_denial_its_remedy(server):
     team = server.root.create("admin:named/")
     team.call("DELETE", "/v1/quotas/named")

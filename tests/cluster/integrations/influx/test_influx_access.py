@@ -57,6 +57,13 @@ def test_the_other_routes_take_only_bearer_tokens(server):
             assert Http(server.port).call("POST", f"/v1/bulk?{query}", b"", **headers).status == 401
 
 
+def test_only_an_admin_replaces_a_final_point(server, db):
+    db.cluster.cli("pool", "put", db.name, "--lateness", "1h")
+    answers = [db.write("air v=2 1700000000000000000", "&replace=true", port=server.port, Authorization=f"Token {server.root.create(f'{role}:{db.name}/').token}")
+               for role in ("write", "admin")]
+    assert [each.status for each in answers] == [400, 204] and "admin role" in answers[0].json["error"], [each.body for each in answers]
+
+
 def test_each_key_needs_the_write_role_and_a_backfill_the_admin_role(server, db):
     def write(grant, body, query=""):
         return db.write(body, query, port=server.port, Authorization=f"Token {server.root.create(grant).token}")

@@ -176,15 +176,13 @@ def test_readings_without_event_times_and_on_relative_clocks(cluster, client):
     assert (readings(cluster, "relative"), client.get("relative").value) == ([1, 22, 4], b"4")
 
 
-def test_final_results_change_only_with_backfill(cluster, client):
+def test_final_readings_are_corrected_without_an_option(cluster, client):
     cluster.cli("pool", "put", "final", "--lateness", "1h", "--shards", 1)
-    client.put_many(rows("final/a", [1, 2]), backfill=True)
-    recent = client.put("final/a", 3).time_ns
-    for change in lambda: client.withdraw("final/a", PAST), lambda: client.put_many(rows("final/a", [5]), replace=True):
-        with pytest.raises(sluice.Error, match="backfill"):
-            change()
-    assert client.withdraw("final/a", recent) == client.withdraw("final/a", end=PAST, backfill=True) == 1
-    assert readings(cluster, "final/a") == exported(cluster, "final/") == [2]
+    client.put_many(rows("final/a", [1, 2, 3, 4, 5]))
+    client.put_many(rows("final/a", [22], first=1), replace=True)
+    assert client.withdraw("final/a", end=PAST) == client.withdraw("final/a", minute(2), minute(2), backfill=True) == 1
+    cluster.cli("withdraw", "final/a", "--from", minute(4), "--backfill")
+    assert readings(cluster, "final/a") == sorted(exported(cluster, "final/"), reverse=True) == [22, 4]
 
 
 @pytest.mark.deep

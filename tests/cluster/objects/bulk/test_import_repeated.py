@@ -6,8 +6,9 @@ import time
 
 import pytest
 import sluice
-from harness import Cluster
+from harness import Cluster, run_cli
 from mixed import Released, upgrade
+from token_tools import secured
 
 START = 1_709_251_200  # 2024-03-01
 
@@ -222,8 +223,11 @@ def test_a_half_written_first_row_gets_a_warning_whose_remedy_works(log):
 def test_a_half_written_row_that_cannot_be_replaced_stops_the_import(cluster):
     cluster.cli("pool", "put", "late", "--lateness", "1h", "--shards", 1)
     log, content = Log(cluster, "late/a"), f"t,v\n{START},7\n{START + 1},215\n{int(time.time())},3\n"
-    log.load(content[:content.index("215") + 2], "--backfill")
-    assert "--header-line 1 --lines 4-" in log.load(content, status=range(1, 256)).stderr
+    log.load(content[:content.index("215") + 2])
+    with secured(cluster) as server:  # only an admin may replace a final reading
+        writer = {"url": f"http://127.0.0.1:{server.port}", "env": {"SLUICE_TOKEN": server.root.create("write:late/").token}}
+        refused = run_cli("import", "-", "--key", log.key, "--time-column", "t", input=content, status=range(1, 256), **writer)
+    assert "--header-line 1 --lines 4-" in refused.stderr
     log.load(content, "--header-line", 1, "--lines", "4-")
     assert log.values() == [7, 21, 3]
 

@@ -54,8 +54,10 @@ static void respond(void *arg, const struct sluice_answer *queued)
     free(self);
 }
 
-void sluice_withdraw(struct sluice_client *client, const struct sluice_withdraw *request, sluice_done done, void *arg)
+void sluice__withdraw_as(struct sluice_client *client, const struct sluice_withdraw *request, bool is_admin,
+                         sluice_done done, void *arg)
 {
+    (void)is_admin;
     (void)request;
     fake_refuse(client, SLUICE_INVALID, done, arg);
 }
