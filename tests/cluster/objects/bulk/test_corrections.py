@@ -270,8 +270,9 @@ def seen(event, context):
         assert readings(target, "site/a") == exported(target, "site/") == [1, 22]
         assert readings(target, "site/a", target.http().get("site/a", "?version=3").headers["Sluice-Time"]) == [1, 2, 3]
         assert target.http().get("site/a", f"?clock=source&at={before}").body == b"3"
-        source.wait_for(lambda: source.http().get("seen/a", "?version=5").status == 200, 90, "the lambda lags")
-        assert [json.loads(each.value)["values"] for each in client.history("seen/a")] == [[1], [1, 2], [1, 2, 3], [1, 22, 3], [1, 22]]
+        source.wait_for(lambda: [each.decode()["values"] for each in client.history("seen/a", clock="event")] == [[1], [1, 22]], 90, "the lambda lags")
+        results = [each.decode()["values"] for each in client.history("seen/a") if not {"sluice/withdraws", "sluice/reinstated"} & set(each.labels)]
+        assert results == [[1], [1, 2], [1, 2, 3], [1, 22, 3], [1, 22]]
         client.put_many(rows("closed", [1, 2]))
         client.delete("closed")
         client.withdraw("closed", minute(1))
