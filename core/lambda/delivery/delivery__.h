@@ -27,7 +27,7 @@ static inline bool lambda__event_inherited(const struct lambda__event *event)
 /* Does its next worker leave the lambda's code alone? It then needs no slot, and stays on this node. */
 static inline bool lambda__event_needs_no_code(const struct lambda__event *event)
 {
-    return event->park_reason != NULL || event->lost || event->resends;
+    return event->park_reason != NULL || event->lost || event->resends || event->withdraws;
 }
 
 /* notes.c */

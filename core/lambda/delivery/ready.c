@@ -133,7 +133,7 @@ static void call_begin(struct delivery *self, struct lambda__run *run)
     lambda->calling_background += run->background;
     if (!lambda->isolated)
         lambda__arrived_mark(run, LAMBDA__OWN_PROCESS);
-    else if (!event->lost && !event->resends)
+    else if (!lambda__event_needs_no_code(event))
         lambda__lane_take(run);
 }
 
