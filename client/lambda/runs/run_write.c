@@ -7,6 +7,7 @@
 #include "protocol/lambda/parked_retry.h"
 #include "protocol/lambda/refusals.h"
 #include "protocol/lambda/trigger_stamp.h"
+#include "protocol/lambda/window_origin.h"
 #include "protocol/stored_type.h"
 
 static struct sluice_operation operation_of(const struct lambda_write *write)
@@ -28,7 +29,7 @@ static struct sluice_operation operation_of(const struct lambda_write *write)
         .value = write->owner,
         .data_size = write->value_size,
         .if_match = (write->flags & WIRE_IF_VERSION) != 0,
-        .if_version = run_write_revises(write) != 0 ? 0 : write->if_version,
+        .if_version = run_write_revises(write) != 0 && write->if_version != WINDOW_PUT_BY_TIME ? 0 : write->if_version,
         .if_absent = (write->flags & WIRE_IF_ABSENT) != 0,
         .if_present = (write->flags & WIRE_IF_PRESENT) != 0,
         .has_object_time = (write->flags & WIRE_OBJECT_TIME) != 0,

@@ -67,6 +67,13 @@ uint64_t lambda__builds_since(const struct lambda__event *event)
                                               : BUILDS_ON_DATED;
 }
 
+/* The windows of a key run in any order, so the results of the latest must stay current. */
+static bool is_placed_by_time(const struct lambda__event *event)
+{
+    return event->timer && run_origin_is_window(&event->origin) && !builds_on_earlier_runs(event) &&
+           atomic_load(&lambda__delivery(event)->level) >= RUN_REVISIONS_LEVEL;
+}
+
 /* A handler can also keep a total in its variables, unless it is declared deterministic. */
 static void weigh_dated(struct lambda__event *event)
 {
@@ -74,7 +81,7 @@ static void weigh_dated(struct lambda__event *event)
     const bool builds = builds_on_earlier_runs(event);
     if (since == 0 || (builds && since == BUILDS_ON_DATED))
         event->outbox.origin.cycle_hops &= ~RUN_ORIGIN_DATED;
-    else if (builds || !event->lambda->options.deterministic)
+    else if (builds || (!event->lambda->options.deterministic && !is_placed_by_time(event)))
         event->outbox.builds_since = since;
 }
 
@@ -147,6 +154,7 @@ void lambda__result_identify(struct lambda__event *event)
     ASSERT(event->operation < 1024 && event->revision >> 44 == 0);
     outbox->map_stamp = stamp_of(event);
     set_origin(event);
+    const bool by_time = !run_origin_asks(&outbox->origin) && is_placed_by_time(event);
     for (struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next) {
         if (effect->purpose != LAMBDA__EFFECT) {
             effect->client = run_own_client(feed->client);
@@ -161,6 +169,9 @@ void lambda__result_identify(struct lambda__event *event)
             effect->flags |= WIRE_OBJECT_TIME;
             effect->object_time = (effect->own != NULL ? &effect->own->origin : &event->origin)->object_time;
         }
+        if (by_time && effect->flags == WIRE_OBJECT_TIME && effect->if_version <= RUN_REVISES_NOTHING &&
+            !effect->remove)
+            effect->if_version = WINDOW_PUT_BY_TIME;
     }
     outbox->results = count_results(event);
     outbox->commit_kind = commit_kind_of(event);

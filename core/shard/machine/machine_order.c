@@ -39,7 +39,9 @@ bool machine_may_backdate(const struct machine *self, const struct wire_command 
     const struct wire_operation *put = view->operation;
     const uint32_t ignored = WIRE_TENTATIVE | (wire_is_pipelined(put) ? WIRE_BULK : 0);
     return (put->flags & ~ignored) == WIRE_OBJECT_TIME && put->kind == WIRE_PUT && self->order == ORDER_COUNTS_LATE &&
-           command->kind == WIRE_COMMAND_WRITE && wire_run_of(command) == NULL && put->if_version != WIRE_PUT_CURRENT &&
+           command->kind == WIRE_COMMAND_WRITE &&
+           (wire_run_of(command) != NULL ? put->if_version == WINDOW_PUT_BY_TIME
+                                         : put->if_version != WIRE_PUT_CURRENT) &&
            !wire_key_internal(view->key, put->key_size) &&
            !type_is_video_frame(view->content_type, put->content_type_size);
 }

@@ -87,7 +87,7 @@ enum sluice_status marks__origin(const struct replica *replica, const struct hos
     const bool is_result = wire_run_of(command) != NULL;
     const uint32_t old = version_is_backdated(version) ? RUN_ORIGIN_BACKGROUND : 0;
     const bool came_late = is_late_arrival(replica, command, version);
-    if (!is_result)
+    if (!is_result || !run_origin_asks(out))
         out->cycle_hops |= old;
     if (came_late || (!is_result && is_late_import(replica, version)))
         out->cycle_hops |= RUN_ORIGIN_AMENDS;
