@@ -87,7 +87,8 @@ static enum sluice_status add_event(struct earlier *self, const struct authored 
                                         .origin = version->author->origin.id,
                                         .version = record->version,
                                         .event_time = record->object_time,
-                                        .is_restored = (record->flags & WIRE_RECORD_RESTORED) != 0};
+                                        .is_restored = (record->flags & WIRE_RECORD_RESTORED) != 0,
+                                        .is_hidden = (version->author->flags & WIRE_AUTHOR_HIDDEN) != 0};
     return bytes_append(&self->events, &event, sizeof(event));
 }
 
@@ -127,10 +128,10 @@ enum sluice_status earlier__trace(struct earlier *self, uint64_t version)
     return status;
 }
 
-enum sluice_status earlier__list(struct earlier *self, struct query_authors span)
+enum sluice_status earlier__list(struct earlier *self, struct query_authors span, size_t limit)
 {
     struct versions_page page = {};
-    enum sluice_status status = read_up_to(self, self->key, span, AUTHORS_PAGE, &page);
+    enum sluice_status status = read_up_to(self, self->key, span, limit, &page);
     const struct authored *all = (const void *)page.items.data;
     for (size_t i = 0; status == SLUICE_OK && i < page.items.size / sizeof(*all); i++)
         status = add_event(self, &all[i]);

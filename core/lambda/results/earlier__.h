@@ -12,6 +12,7 @@ struct earlier_event {
     uint64_t origin;              /* the ID of its origin */
     uint64_t version, event_time; /* these and the next are 0 unless they were read from the store */
     bool is_restored;
+    bool is_hidden; /* it no longer counts */
 };
 
 struct earlier_result {
@@ -51,8 +52,8 @@ struct earlier_fate {
 struct lambda_call earlier__call(const struct sluice_context *context);
 /* Fills `events` for a version of the key. It stays empty if retention has removed that. */
 [[nodiscard]] enum sluice_status earlier__trace(struct earlier *self, uint64_t version);
-/* Fills `events` with the first AUTHORS_PAGE versions of the key in that span. */
-[[nodiscard]] enum sluice_status earlier__list(struct earlier *self, struct query_authors span);
+/* Fills `events` with the key's versions in that span, in pages of AUTHORS_PAGE until it has `limit`. */
+[[nodiscard]] enum sluice_status earlier__list(struct earlier *self, struct query_authors span, size_t limit);
 /* Adds the results at a key and an event time that the new run writes. */
 [[nodiscard]] enum sluice_status earlier__search(struct earlier *self, const char *key, uint64_t time,
                                                  struct earlier_fate *out);

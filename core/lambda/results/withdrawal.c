@@ -171,7 +171,8 @@ bool withdrawal__run(struct sluice_context *context, const struct lambda__event 
         return earlier__passed(context, SLUICE_MEMORY);
     view->object.key = page.earlier.key;
     bool good = earlier__passed(
-        context, earlier__list(&page.earlier, (struct query_authors){(uint64_t)from, (uint64_t)to, (uint64_t)behind}));
+        context, earlier__list(&page.earlier, (struct query_authors){(uint64_t)from, (uint64_t)to, (uint64_t)behind},
+                               AUTHORS_PAGE));
     page.listed = page.earlier.events;
     page.earlier.events = (struct bytes){};
     page.count = page.listed.size / sizeof(struct earlier_event);

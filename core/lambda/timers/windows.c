@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/lambda/results/earlier__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/upstream__.h"
 #include "protocol/event_time/backdated.h"
@@ -128,6 +129,33 @@ static int new_windows(struct sluice_context *context, const struct lambda__time
     return result;
 }
 
+/* A window whose readings were all taken back looks new, but it may have run. It leaves `*first` to `*last`, and the
+ * marks then make it run again. */
+static int skip_emptied(struct sluice_context *context, const struct lambda__timed *timed, uint64_t *first,
+                        uint64_t *last, uint32_t *marks)
+{
+    const struct sluice_lambda_object *event = &context->event->object;
+    struct earlier found = {.context = context, .key = event->key};
+    if (context->host->options.env.authors == NULL || atomic_load(&context->host->delivery.level) < RUN_REVISIONS_LEVEL)
+        return 0;
+    const enum sluice_status status = earlier__list(
+        &found, (struct query_authors){.from = MAX(*first, WITHDRAWAL_TIME + 1), .to = *last + timed->span - 1},
+        SIZE_MAX);
+    const struct earlier_event *all = (const void *)found.events.data;
+    for (size_t i = 0; i < found.events.size / sizeof(*all) && *first <= *last; i++) {
+        const uint64_t time = all[i].event_time;
+        if (!all[i].is_hidden || all[i].version >= event->version)
+            continue;
+        *marks |= RUN_ORIGIN_REPLACES;
+        if (time <= event->object_time_ns || first_start(timed, time) <= *first)
+            *first = time - time % timed->step + timed->step;
+        else
+            *last = MIN(*last, first_start(timed, time) - timed->step);
+    }
+    bytes_free(&found.events);
+    return lambda__code_of(status);
+}
+
 /* A backfill skips superseded versions, so the first version of a window may not run. Its event therefore opens the
  * windows in which it has the lowest event time, as the history was at `known`. */
 static int old_windows(struct sluice_context *context, const struct lambda__timed *timed, uint64_t known,
@@ -221,13 +249,17 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
         return LAMBDA__CALL;
     const uint64_t known = backfill_known(context, origin);
     const uint32_t marks = run_origin_marks(origin);
+    uint32_t reopening = marks;
     const bool recomputes = (marks & RUN_ORIGIN_RECOMPUTES) != 0;
     int result = event->version == 0                      ? SLUICE_LAMBDA_INVALID
                  : labels_retract(labels, strlen(labels)) ? 0
                  : known != 0 ? old_windows(context, &timer.timed, known, &first, &last, &any)
                               : new_windows(context, &timer.timed, &first, &last, &any);
+    if (result == 0 && known == 0 && any)
+        result = skip_emptied(context, &timer.timed, &first, &last, &reopening);
+    any = any && first <= last;
     if (result == 0 && known == 0)
-        result = reopen(context, timer, event->object_time_ns, marks,
+        result = reopen(context, timer, event->object_time_ns, reopening,
                         any ? (struct withdrawn_range){first, last} : (struct withdrawn_range){1, 0});
     /* A window that was empty has no earlier result to replace. */
     timer.head.origin.cycle_hops = recomputes ? marks : marks & ~RUN_ORIGIN_REPLACES;
