@@ -78,17 +78,29 @@ static bool supersedes(const struct authored *later, const struct authored *earl
                        : labels_have(own.labels, own.labels_size, REPLACES_LABEL);
 }
 
-static enum sluice_status add_event(struct earlier *self, const struct authored *version)
+static bool is_retraction(const struct authored *version)
 {
+    return type_retracts(version->view.content_type, version->view.record->content_type_size);
+}
+
+/* Looks for its successor up to `end`. */
+static enum sluice_status add_event(struct earlier *self, const struct authored *version, const struct authored *end)
+{
+    const struct authored *later = version + 1;
+    while (later < end && !supersedes(later, version))
+        later++;
     const struct wire_record *record = version->view.record;
     const struct earlier_event event = {.shard = record->shard,
                                         .epoch = record->epoch,
                                         .number = run_event(record->revision, record->operation),
-                                        .origin = version->author->origin.id,
+                                        .origin = version->author->origin,
                                         .version = record->version,
                                         .event_time = record->object_time,
                                         .is_restored = (record->flags & WIRE_RECORD_RESTORED) != 0,
-                                        .is_hidden = (version->author->flags & WIRE_AUTHOR_HIDDEN) != 0};
+                                        .is_hidden = (version->author->flags & WIRE_AUTHOR_HIDDEN) != 0,
+                                        .is_retraction = is_retraction(version),
+                                        .successor = later < end ? later->view.record->version : 0,
+                                        .successor_origin = later < end ? later->author->origin.id : 0};
     return bytes_append(&self->events, &event, sizeof(event));
 }
 
@@ -96,7 +108,7 @@ static enum sluice_status add_event(struct earlier *self, const struct authored 
 static enum sluice_status trace_from(struct earlier *self, const struct authored *all, size_t count, size_t own)
 {
     bool *belongs = calloc(count, sizeof(*belongs));
-    enum sluice_status status = belongs != nullptr ? add_event(self, &all[own]) : SLUICE_MEMORY;
+    enum sluice_status status = belongs != nullptr ? add_event(self, &all[own], all + count) : SLUICE_MEMORY;
     if (status == SLUICE_OK)
         belongs[own] = true;
     for (size_t later = own; status == SLUICE_OK && later > 0; later--)
@@ -106,7 +118,7 @@ static enum sluice_status trace_from(struct earlier *self, const struct authored
         for (size_t original = 0; (all[i].author->flags & WIRE_AUTHOR_COPY) != 0 && original < i; original++)
             belongs[i] |= belongs[original] && copies(&all[i], &all[original]);
         if (belongs[i] && i != own)
-            status = add_event(self, &all[i]);
+            status = add_event(self, &all[i], all + count);
     }
     free(belongs);
     return status;
@@ -134,7 +146,7 @@ enum sluice_status earlier__list(struct earlier *self, struct query_authors span
     enum sluice_status status = read_up_to(self, self->key, span, limit, &page);
     const struct authored *all = (const void *)page.items.data;
     for (size_t i = 0; status == SLUICE_OK && i < page.items.size / sizeof(*all); i++)
-        status = add_event(self, &all[i]);
+        status = add_event(self, &all[i], &all[i]);
     page_free(&page);
     return status;
 }
@@ -160,7 +172,7 @@ static bool is_of_event(const struct earlier *self, const struct wire_author *au
     const bool by_origin = head == nullptr || is_fan_in(self) || (!names_event && (head->flags & EVIDENCE_REPLAY) != 0);
     const uint64_t number = names_event ? head->event : run_sequence_event(author->sequence);
     for (const struct earlier_event *each = events; each < events + self->events.size / sizeof(*each); each++)
-        if (by_origin ? each->origin == author->origin.id
+        if (by_origin ? each->origin.id == author->origin.id
                       : each->shard == head->shard && each->epoch == head->epoch && each->number == number)
             return true;
     return false;
@@ -231,11 +243,6 @@ static enum sluice_status add_result(struct earlier *self, const char *key, cons
     *link = result;
     self->result_count++;
     return SLUICE_OK;
-}
-
-static bool is_retraction(const struct authored *version)
-{
-    return type_retracts(version->view.content_type, version->view.record->content_type_size);
 }
 
 /* `own` is the event's last version there, and `end` follows the last of all. A retraction without evidence is that of

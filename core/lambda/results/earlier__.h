@@ -9,10 +9,11 @@
 /* Where an event is in the store. */
 struct earlier_event {
     uint64_t shard, epoch, number;
-    uint64_t origin;              /* the ID of its origin */
+    struct run_origin origin;
     uint64_t version, event_time; /* these and the next are 0 unless they were read from the store */
-    bool is_restored;
-    bool is_hidden; /* it no longer counts */
+    bool is_restored, is_retraction;
+    bool is_hidden;                       /* it no longer counts */
+    uint64_t successor, successor_origin; /* in a trace: the version that has superseded it, if any, and its origin */
 };
 
 struct earlier_result {
@@ -50,7 +51,7 @@ struct earlier_fate {
 
 /* For one request. A search grows with the lambda's outputs, so each request gets the time that a run has. */
 struct lambda_call earlier__call(const struct sluice_context *context);
-/* Fills `events` for a version of the key. It stays empty if retention has removed that. */
+/* Adds to `events` for a version of the key, unless retention has removed that. */
 [[nodiscard]] enum sluice_status earlier__trace(struct earlier *self, uint64_t version);
 /* Fills `events` with the key's versions in that span, in pages of AUTHORS_PAGE until it has `limit`. */
 [[nodiscard]] enum sluice_status earlier__list(struct earlier *self, struct query_authors span, size_t limit);

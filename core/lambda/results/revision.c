@@ -13,15 +13,14 @@ static bool has_label(const struct sluice_event *view, const char *name)
 
 /* --- Before the run --- */
 
-/* One origin can have several lists, whose answers the run could not tell apart. Nor does a timeout know the origin
- * that its own has superseded. For those, the shard finds the earlier answer by its event time. */
+/* One origin can have several lists, whose answers the run could not tell apart. For those, the shard finds the earlier
+ * answer by its event time. */
 static bool knows_answer(const struct sluice_context *context, const struct lambda__event *event,
                          const struct lambda__timer *timer, bool is_retraction)
 {
-    if (timer != nullptr)
-        return lambda__answers_again(timer);
-    return !lambda__revises_origin(context->event, &event->origin) &&
-           (is_retraction || (context->lambda->lists == nullptr && context->batch == nullptr));
+    if (context->lambda->lists != nullptr)
+        return timer == nullptr && is_retraction && !lambda__revises_origin(context->event, &event->origin);
+    return timer != nullptr ? lambda__event_revises(event) : is_retraction || context->batch == nullptr;
 }
 
 static enum revision_kind kind_of(const struct sluice_context *context, const struct lambda__event *event,
@@ -33,6 +32,8 @@ static enum revision_kind kind_of(const struct sluice_context *context, const st
     if (context->reads_only || (is_fan_in && !knows_answer(context, event, timer, is_retraction)) ||
         (timer != nullptr ? !is_fan_in && timer->timed.kind != LAMBDA__WINDOW : view->object.version == 0))
         return REVISION_NONE;
+    if (timer != nullptr && is_fan_in && !lambda__answers_again(timer))
+        return REVISION_CORRECTION;
     if (timer != nullptr)
         return lambda__event_revises(event)   ? REVISION_REVISED
                : event->replays || marks != 0 ? REVISION_AGAIN
@@ -102,7 +103,7 @@ bool revision__begin(struct revision *self, struct sluice_context *context, cons
     const struct earlier_event own = {.shard = context->call.shard,
                                       .epoch = context->call.epoch,
                                       .number = lambda__event_number(event),
-                                      .origin = event->origin.id};
+                                      .origin = event->origin};
     if (!earlier__passed(context, find_events(earlier, view, event->replays && timer == nullptr ? nullptr : &own)))
         return false;
     if (event->replays && timer == nullptr && earlier->events.size > 0) {
@@ -120,13 +121,33 @@ bool revision__begin(struct revision *self, struct sluice_context *context, cons
     return true;
 }
 
-void revision__called(struct revision *self, const struct sluice_context *context, const struct lambda__timer *timer)
+/* Adds the origins that an input of a fan-in has superseded. A branch may have had no result for some of them. */
+static enum sluice_status trace_input(struct earlier *self, const struct sluice_lambda_object *input, uint64_t origin)
 {
-    const bool is_first = self->kind == REVISION_CORRECTION && !takes_place(&self->earlier);
+    struct earlier trace = {.context = self->context, .key = input->key, .from = input->object_time_ns};
+    enum sluice_status status = earlier__trace(&trace, input->version);
+    const struct earlier_event *all = (const void *)trace.events.data;
+    for (size_t i = 0; status == SLUICE_OK && i < trace.events.size / sizeof(*all); i++)
+        if (all[i].origin.id != origin)
+            status = bytes_append(&self->events, &all[i], sizeof(*all));
+    bytes_free(&trace.events);
+    return status;
+}
+
+bool revision__called(struct revision *self, struct sluice_context *context, const struct lambda__timer *timer)
+{
+    const struct sluice_event *view = context->event;
     const bool is_fan_in = (context->lambda->timed & LAMBDA__FAN_IN) != 0;
-    if (timer != nullptr ? context->timer_waits
-                         : is_fan_in && !self->skips && (context->event->inputs == nullptr || is_first))
+    const bool takes_back = timer != nullptr ? lambda__answers_again(timer) : self->skips;
+    enum sluice_status status = SLUICE_OK;
+    if (context->timer_waits || (is_fan_in && !takes_back && view->inputs == nullptr))
         self->kind = REVISION_NONE;
+    if (is_fan_in && self->skips && self->earlier.events.size > 0) /* its own origin may have an answer by now */
+        ((struct earlier_event *)(void *)self->earlier.events.data)->origin.id = 0;
+    for (size_t i = 0; status == SLUICE_OK && self->kind > REVISION_AGAIN && i < view->input_count; i++)
+        if (view->inputs[i].version != 0)
+            status = trace_input(&self->earlier, &view->inputs[i], context->run->event->origin.id);
+    return earlier__passed(context, status);
 }
 
 /* --- The run's writes --- */
@@ -285,7 +306,7 @@ static enum sluice_status match_batch(struct revision *self, const struct lambda
     for (uint32_t i = 0; status == SLUICE_OK && i < batch->count; i++) {
         const struct lambda__member *each = &batch->members[i];
         const struct earlier_event own = {
-            .shard = each->view.object.shard, .epoch = each->epoch, .number = each->number, .origin = each->origin.id};
+            .shard = each->view.object.shard, .epoch = each->epoch, .number = each->number, .origin = each->origin};
         status = find_events(&self->earlier, &each->view, &own);
         if (status == SLUICE_OK)
             status = match(self, i + 1);

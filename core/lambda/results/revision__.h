@@ -24,8 +24,10 @@ struct revision {
 /* Before the handler, once the run has its event. `timer` may be NULL. False: context->error says why not. */
 [[nodiscard]] bool revision__begin(struct revision *self, struct sluice_context *context,
                                    const struct lambda__event *event, const struct lambda__timer *timer);
-/* After the handler. A timer that goes on waiting revises nothing, nor does an input that completes no fan-in. */
-void revision__called(struct revision *self, const struct sluice_context *context, const struct lambda__timer *timer);
+/* After the handler. A timer that goes on waiting revises nothing, nor does an input that completes no fan-in.
+ * False: context->error says why the run cannot go on. */
+[[nodiscard]] bool revision__called(struct revision *self, struct sluice_context *context,
+                                    const struct lambda__timer *timer);
 /* After a successful run, whose evidence is sealed. False: context->error says why not. */
 [[nodiscard]] bool revision__finish(struct revision *self);
 void revision__deinit(struct revision *self);

@@ -5,8 +5,9 @@
  * Downtime extends a timeout. Nodes differ in what they know of it, so only the timeout's own runs act on that: an
  * input after the original due time never calls the handler, and the timer repeats until it finds them all.
  *
- * An input that is revised under the same origin can come at any time, and so can several at once. It sets a timer that
- * answers again once the first answer is given, so that all answers follow each other. */
+ * Inputs are superseded at any time, and the runs for different inputs overtake each other. Each such event therefore
+ * sets a timer for the origin that it has changed. Once the first answer is given, that timer answers again, or takes
+ * the answer back, so that all answers follow each other. */
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
@@ -117,27 +118,34 @@ static bool take_earliest(void *arg, const struct fan_in__input *found)
     return true;
 }
 
-/* The origin's cut shows no later corrections, so this asks for them. */
-static int is_superseded(struct sluice_context *context, const struct fan_in__input *input, bool *out)
+static bool follows_inputs(const struct sluice_context *context)
 {
-    struct earlier version = {.context = context, .key = input->key, .from = input->event_time};
-    const bool can_ask = context->host->options.env.authors != NULL &&
-                         atomic_load(&context->host->delivery.level) >= RUN_REVISIONS_LEVEL;
-    const enum sluice_status status = can_ask ? earlier__trace(&version, input->version) : SLUICE_OK;
-    bytes_free(&version.events);
-    *out = version.is_superseded;
+    return context->host->options.env.authors != NULL &&
+           atomic_load(&context->host->delivery.level) >= RUN_REVISIONS_LEVEL;
+}
+
+/* The origin's cut shows no later corrections, so this asks for them. It sets `*is_over` if the input was withdrawn, or
+ * superseded under another origin. */
+static int is_superseded(struct sluice_context *context, const struct fan_in__input *input, bool *out, bool *is_over)
+{
+    struct earlier trace = {.context = context, .key = input->key, .from = input->event_time};
+    const enum sluice_status status = follows_inputs(context) ? earlier__trace(&trace, input->version) : SLUICE_OK;
+    const struct earlier_event *own = (const void *)trace.events.data;
+    *out = status == SLUICE_OK && trace.is_superseded;
+    *is_over |= *out && own->successor_origin != own->origin.id;
+    bytes_free(&trace.events);
     return lambda__code_of(status);
 }
 
 static int prefix_read(struct sluice_context *context, const char *prefix, const struct lambda__timer *timer,
-                       bool counting, struct fan_in__input *out)
+                       bool counting, struct fan_in__input *out, bool *is_over)
 {
     struct earliest earliest = {.input = out, .arena = &context->arena};
     for (bool passes = false;; earliest.passed = *out) {
         *out = (struct fan_in__input){.key = prefix};
         int result = fan_in__scan(context, &timer->head.origin, prefix, take_earliest, &earliest);
-        if (result != 0 || out->time == 0 || !counting || (result = is_superseded(context, out, &passes)) != 0 ||
-            !passes)
+        if (result != 0 || out->time == 0 || !counting ||
+            (result = is_superseded(context, out, &passes, is_over)) != 0 || !passes)
             return result;
     }
 }
@@ -151,7 +159,7 @@ static int prefixes_read(struct sluice_context *context, const struct lambda__wa
     int result = self->each == NULL ? SLUICE_LAMBDA_MEMORY : 0;
     for (uint32_t i = 0; result == 0 && i < self->count; i++) {
         struct fan_in__input *input = &self->each[i];
-        result = prefix_read(context, prefixes[i].text, timer, counting, input);
+        result = prefix_read(context, prefixes[i].text, timer, counting, input, &self->is_over);
         if (input->time != 0 && (self->first == NULL || precedes(input, self->first)))
             self->first = input;
     }
@@ -242,14 +250,15 @@ bool fan_in__extends_to(const struct sluice_context *context, uint64_t since, ui
     return time <= extended(context, since, span, due).due;
 }
 
-/* A timer answers with the inputs that count now, and not at all if none does. */
+/* A timer answers with the inputs that count now, and not at all if none does or its origin is over. */
 static int answer_now(struct sluice_context *context, const struct lambda__watch *prefixes,
                       const struct lambda__timer *timer, struct fan_in__inputs *inputs, struct sluice_event *view)
 {
     bool is_gone = false;
-    const int result = timer->timed.listed ? is_superseded(context, inputs->first, &is_gone)
+    const int result = timer->timed.listed ? is_superseded(context, inputs->first, &is_gone, &inputs->is_over)
                                            : prefixes_read(context, prefixes, timer, true, inputs);
-    return result != 0 || is_gone || inputs->first == NULL ? result : inputs_load(context, inputs, view);
+    return result != 0 || is_gone || inputs->is_over || inputs->first == NULL ? result
+                                                                              : inputs_load(context, inputs, view);
 }
 
 static int timeout_came(struct sluice_context *context, const struct lambda__watch *prefixes,
@@ -296,37 +305,69 @@ static int is_unanswered(struct sluice_context *context, const struct fan_in__in
     lambda__env_leave(context->host);
     *out =
         status == SLUICE_OK && progress.oldest <= (last != NULL ? MIN(last->time, timeout.head.due) : timeout.head.due);
-    return status != SLUICE_OK || *out ? lambda__code_of(status) : lambda__timer_is_set(context, timeout, out);
+    const bool was_in_time = last != NULL && last->time <= timeout.head.due; /* its timeout may still be set */
+    return status != SLUICE_OK || *out || was_in_time ? lambda__code_of(status)
+                                                      : lambda__timer_is_set(context, timeout, out);
 }
 
-/* Without inputs, the run takes the earlier answer back. */
+/* Without inputs, the run takes the earlier answer back. While an origin that is over has some left, its answer waits
+ * for the revision. */
 static int answer_again(struct sluice_context *context, const struct lambda__watch *prefixes,
-                        struct fan_in__inputs *inputs, const struct lambda__timer *timer, struct sluice_event *view)
+                        const struct fan_in__inputs *inputs, const struct lambda__timer *timer,
+                        struct sluice_event *view)
 {
+    struct fan_in__inputs counting;
     bool waits = false;
-    const int result = inputs->first != NULL ? is_unanswered(context, inputs, *timer, &waits) : SLUICE_LAMBDA_GONE;
+    int result = prefixes_read(context, prefixes, timer, true, &counting);
+    context->timer_waits = inputs->first == NULL || (counting.is_over && counting.first != NULL);
+    if (result == 0 && !context->timer_waits && (!counting.is_over || completed_by(inputs) != NULL))
+        result = is_unanswered(context, inputs, *timer, &waits);
     if (result != 0 || !waits)
-        return result != 0 ? result : answer_now(context, prefixes, timer, inputs, view);
+        return result != 0 || counting.is_over || counting.first == NULL ? result
+                                                                         : inputs_load(context, &counting, view);
     struct lambda__timer later = *timer;
-    later.head.due = MAX(clock_realtime_ns(), timer->head.due) + MAX(LAMBDA__GATHER_NS, timer->timed.span / 16);
+    const uint64_t now = MAX(clock_realtime_ns(), timer->head.due), waited = now - MIN(now, inputs->first->time);
+    later.head.due = now + MAX(LAMBDA__GATHER_NS, MIN(waited / 2, timer->timed.span / 16));
     later.head.fired = 0;
     context->timer_waits = true;
     return lambda__timer_arm(context, &later);
 }
 
 /* The runs of several inputs can commit in any order, so the due time counts from now. */
-static int input_revised(struct sluice_context *context, struct lambda__timer *timer, uint64_t time)
+static int input_revised(struct sluice_context *context, struct lambda__timer timer, const struct run_origin *origin)
 {
     if (context->lambda->options.limits.network != 0) {
-        lambda__count(context->feed->slot, "withheld_revisions", 1);
+        if (origin->id == timer.head.origin.id)
+            lambda__count(context->feed->slot, "withheld_revisions", 1);
         return 0;
     }
-    timer->head.since = LAMBDA__ANSWERS_AGAIN;
-    timer->head.origin.cycle_hops =
-        run_origin_cycle_hops(&timer->head.origin) | RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES;
-    timer->head.due = MAX(clock_realtime_ns(), time) + LAMBDA__GATHER_NS;
-    timer->head.slot = (uint32_t)(SLOTS + lambda__mix(timer->head.origin.id) % SLOTS + 1);
-    return lambda__timer_rearm(context, timer);
+    timer.head.since = LAMBDA__ANSWERS_AGAIN;
+    timer.head.origin = *origin;
+    timer.head.origin.cycle_hops =
+        run_origin_cycle_hops(origin) | RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES;
+    timer.head.due = MAX(clock_realtime_ns(), context->event->object.time_ns) + LAMBDA__GATHER_NS;
+    timer.head.slot = (uint32_t)(SLOTS + lambda__mix(origin->id) % SLOTS + 1);
+    return lambda__timer_rearm(context, &timer);
+}
+
+/* Sets the timers of the origins whose inputs the event has superseded. If its own is among them, only that timer
+ * answers. */
+static int input_supersedes(struct sluice_context *context, const struct lambda__timer *timer)
+{
+    const struct sluice_lambda_object *event = &context->event->object;
+    struct earlier trace = {.context = context, .key = event->key, .from = event->object_time_ns};
+    int result = lambda__code_of(earlier__trace(&trace, event->version));
+    const struct earlier_event *all = (const void *)trace.events.data;
+    for (size_t i = 1; result == 0 && i < trace.events.size / sizeof(*all); i++) {
+        const bool is_own = all[i].origin.id == timer->head.origin.id;
+        if (all[i].successor != event->version || (all[i].is_retraction && !is_own) ||
+            context->outbox.state_count > RUN_CHECKS_MAX / 2)
+            continue;
+        context->timer_waits |= is_own;
+        result = input_revised(context, *timer, &all[i].origin);
+    }
+    bytes_free(&trace.events);
+    return result;
 }
 
 static int input_came(struct sluice_context *context, const struct fan_in__inputs *inputs, struct lambda__timer *timer,
@@ -342,7 +383,7 @@ static int input_came(struct sluice_context *context, const struct fan_in__input
     if (view->object.time_ns > timer->head.due) {
         /* A repeat has written what its first run did not. */
         if (!timer->timed.listed && (run_origin_marks(&timer->head.origin) & RUN_ORIGIN_REPLACES) != 0)
-            return input_revised(context, timer, view->object.time_ns);
+            return input_revised(context, *timer, &timer->head.origin);
         if (!fan_in__extends_to(context, timer->head.since, timer->timed.span, timer->head.due, view->object.time_ns))
             lambda__count(context->feed->slot, "late_inputs", 1);
         return 0;
@@ -378,15 +419,16 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
         return LAMBDA__SKIP;
     timer.head.origin = *origin;
     timer.head.since = timeout != NULL ? timeout->head.since : 0;
-    const bool is_revised = timeout == NULL && lambda__revises_origin(view, origin);
-    const bool is_retraction = timeout == NULL && labels_retract(view->labels, strlen(view->labels));
-    if (is_revised && !timer.timed.listed) {
-        const int armed = input_revised(context, &timer, view->object.time_ns);
-        return armed == 0 ? LAMBDA__SKIP : lambda__timed_fail(context, "repeating the fan-in", armed);
+    const char *labels = timeout == NULL ? view->labels : "";
+    const bool is_retraction = labels_retract(labels, strlen(labels));
+    if (!timer.timed.listed && labels_have(labels, strlen(labels), REPLACES_LABEL) && follows_inputs(context)) {
+        const int armed = input_supersedes(context, &timer);
+        if (armed != 0)
+            return lambda__timed_fail(context, "repeating the fan-in", armed);
     }
-    if (is_retraction && is_revised)
+    if (timer.timed.listed && is_retraction && lambda__revises_origin(view, origin))
         lambda__count(context->feed->slot, "outdated_runs", 1);
-    if (is_retraction)
+    if (is_retraction || context->timer_waits || labels_have(labels, strlen(labels), REINSTATED_LABEL))
         return LAMBDA__SKIP;
     struct fan_in__inputs inputs = {0};
     int result = timeout == NULL && view->object.version == 0 ? SLUICE_LAMBDA_INVALID

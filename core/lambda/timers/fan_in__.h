@@ -19,6 +19,7 @@ struct fan_in__inputs {
     uint32_t count;
     uint32_t lists_before;             /* of the same origin */
     const struct fan_in__input *first; /* the timeout counts from it */
+    bool is_over;                      /* a correction or a withdrawal has ended its origin */
 };
 
 /* The key is borrowed during the call. False: no memory. */

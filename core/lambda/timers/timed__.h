@@ -118,7 +118,7 @@ static inline bool lambda__answers_again(const struct lambda__timer *timer)
 {
     return timer->timed.kind == LAMBDA__FAN_IN && timer->head.since == LAMBDA__ANSWERS_AGAIN;
 }
-/* Does the event revise or retract a result of its own origin, as after the repeat of a join? */
+/* May the event revise or retract a result of its own origin, as after the repeat of a join? */
 bool lambda__revises_origin(const struct sluice_event *view, const struct run_origin *origin);
 /* `timeout` is NULL for a change. */
 enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, const struct run_origin *origin,

@@ -176,8 +176,8 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         (timed && !lambda__timed_end(context, event, timer)) ||
         (context->outbox.first != NULL && !lambda__values_seal(context)))
         return false;
-    if (may_have_run)
-        revision__called(revision, context, timer);
+    if (may_have_run && !revision__called(revision, context, timer))
+        return false;
     if (atomic_load(&host->delivery.level) >= COUNTS_LATE_LEVEL)
         lambda__members_date(context);
     if (!context->repeats && !lambda__totals_protect(context))
