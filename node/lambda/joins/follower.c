@@ -12,6 +12,7 @@
 #include "client/watch/flagged.h"
 #include "node/lambda/joins/follower__.h"
 #include "protocol/event_time/corrections.h"
+#include "protocol/map/timing.h"
 #include "protocol/wire.h"
 
 constexpr uint64_t GATHER_NS = 200 * NS_PER_MS; /* in which further changes join a round */
@@ -61,8 +62,22 @@ static void announce(struct intake *self)
         sem_post(&self->follower->wake);
 }
 
-/* A lambda that waits for the key has seen its punctual readings. A copy or the deletion that ends a withdrawal is no
- * reading. */
+/* A lambda that waits for the key has seen its punctual readings, unless it reads further ahead than it waits. The
+ * map has that reach rounded up by at most half. */
+static bool was_awaited(const struct follower *follower, const struct sluice_object *object, const char *key)
+{
+    const struct lambda_options *options = &follower->lambda->options;
+    const struct map_pool *pool = map_pool_of(follower->map, key, object->key_size);
+    const uint64_t reach = follower->joins.ahead_ns + follower->joins.near_ns,
+                   waits = options->wait_ahead_ms * NS_PER_MS;
+    if (object->late || pool == nullptr || !wait_for_covers(options->wait_for, key, false))
+        return false;
+    const struct map_timing timing = map_key_timing(pool, key, object->key_size);
+    return reach <= waits || ((timing.sources == nullptr || reach / 2 <= waits) &&
+                              object->time_ns + reach - waits <= object->object_time_ns + timing.lateness_ns);
+}
+
+/* A copy or the deletion that ends a withdrawal is no reading. */
 static bool matters(const struct follower *follower, const struct sluice_object *object, const char *key,
                     struct withdrawn_range *range)
 {
@@ -70,8 +85,7 @@ static bool matters(const struct follower *follower, const struct sluice_object 
     if (labels_withdrawal(object->labels, object->labels_size, range))
         return true;
     return object->object_time_ns != WITHDRAWAL_TIME &&
-           !labels_have(object->labels, object->labels_size, REINSTATED_LABEL) &&
-           (object->late || !wait_for_covers(follower->lambda->options.wait_for, key, false));
+           !labels_have(object->labels, object->labels_size, REINSTATED_LABEL) && !was_awaited(follower, object, key);
 }
 
 static void add_change(struct source *source, const struct sluice_object *object)
