@@ -48,10 +48,12 @@ static enum revision_kind kind_of(const struct sluice_context *context, const st
     return is_again && !lambda__event_resumed(event) ? REVISION_AGAIN : REVISION_NONE;
 }
 
-/* Only an event that takes another's place, or that a record names, needs a request. */
-static enum sluice_status find_events(struct earlier *self, const struct sluice_event *view,
+/* An event needs a request if it takes another's place, or if a record names it. So does an old one, which may have
+ * been reinstated or superseded since. */
+static enum sluice_status find_events(struct revision *revision, const struct sluice_event *view,
                                       const struct earlier_event *known)
 {
+    struct earlier *self = &revision->earlier;
     self->key = lambda__arena_text(&self->context->arena, view->object.key, strlen(view->object.key));
     self->from = self->to = view->object.object_time_ns;
     self->events.size = 0;
@@ -59,9 +61,13 @@ static enum sluice_status find_events(struct earlier *self, const struct sluice_
     self->result_count = 0;
     if (self->key == nullptr)
         return SLUICE_MEMORY;
-    if (known != nullptr && !has_label(view, REPLACES_LABEL) && !has_label(view, REINSTATED_LABEL))
-        return bytes_append(&self->events, known, sizeof(*known));
-    return earlier__trace(self, view->object.version);
+    const bool traces = known == nullptr || revision->kind == REVISION_AGAIN || has_label(view, REPLACES_LABEL) ||
+                        has_label(view, REINSTATED_LABEL);
+    self->is_superseded = false;
+    const enum sluice_status status = traces ? earlier__trace(self, view->object.version) : SLUICE_OK;
+    return status == SLUICE_OK && known != nullptr && self->events.size == 0
+               ? bytes_append(&self->events, known, sizeof(*known))
+               : status;
 }
 
 static bool takes_place(const struct earlier *self)
@@ -104,7 +110,7 @@ bool revision__begin(struct revision *self, struct sluice_context *context, cons
                                       .epoch = context->call.epoch,
                                       .number = lambda__event_number(event),
                                       .origin = event->origin};
-    if (!earlier__passed(context, find_events(earlier, view, event->replays && timer == nullptr ? nullptr : &own)))
+    if (!earlier__passed(context, find_events(self, view, event->replays && timer == nullptr ? nullptr : &own)))
         return false;
     if (event->replays && timer == nullptr && earlier->events.size > 0) {
         const struct earlier_event *first = (const void *)earlier->events.data;
@@ -280,6 +286,10 @@ static enum sluice_status match(struct revision *self, uint32_t member)
                              effect->flags == (WIRE_OBJECT_TIME | WIRE_IF_ABSENT);
         if ((!compare__is_plain_put(effect) && !creates) || (member != 0 && effect->member != member))
             continue;
+        if (self->kind == REVISION_AGAIN && earlier->is_superseded) { /* its results may have been taken back already */
+            effect->if_version = OVERRULED;
+            continue;
+        }
         struct earlier_fate fate;
         const enum sluice_status status = earlier__search(earlier, effect->key, effect->object_time, &fate);
         if (status != SLUICE_OK)
@@ -307,7 +317,7 @@ static enum sluice_status match_batch(struct revision *self, const struct lambda
         const struct lambda__member *each = &batch->members[i];
         const struct earlier_event own = {
             .shard = each->view.object.shard, .epoch = each->epoch, .number = each->number, .origin = each->origin};
-        status = find_events(&self->earlier, &each->view, &own);
+        status = find_events(self, &each->view, &own);
         if (status == SLUICE_OK)
             status = match(self, i + 1);
     }
