@@ -246,15 +246,16 @@ static enum sluice_status add_result(struct earlier *self, const char *key, cons
 }
 
 /* `own` is the event's last version there, and `end` follows the last of all. A retraction without evidence is that of
- * a replacing backfill, which acts for the lambda. */
-static void find_fate(const struct authored *own, const struct authored *end, struct earlier_fate *out)
+ * a replacing backfill, which acts for the lambda. Another run's keeps no result away from an event that counts. */
+static void find_fate(const struct earlier *self, const struct authored *own, const struct authored *end,
+                      struct earlier_fate *out)
 {
     const struct authored *later = own;
     if (!is_retraction(own) && (own->author->flags & WIRE_AUTHOR_HIDDEN) == 0)
         return;
     while (!is_retraction(own) && ++later < end && !supersedes(later, own))
         continue;
-    if (later == own || (later < end && is_retraction(later) && later->evidence == nullptr))
+    if (later == own || (later < end && is_retraction(later) && (later->evidence == nullptr || !self->is_superseded)))
         out->retracted = later->view.record->time;
     else
         *(later < end ? &out->is_replaced : &out->is_withdrawn) = true;
@@ -279,7 +280,7 @@ static enum sluice_status search(struct earlier *self, const char *key, uint64_t
         readings += !is_delete(&all[i]);
     }
     if (fate != nullptr && last_own != nullptr)
-        find_fate(last_own, all + count, fate);
+        find_fate(self, last_own, all + count, fate);
     if (status == SLUICE_OK && fate != nullptr && readings == 1 && may_be_own(self, last))
         status = add_result(self, key, last);
     page_free(&page);
