@@ -339,6 +339,8 @@ static enum sluice_status find_place(const struct inquiry *self, const struct ve
 {
     struct writer writer;
     bool newer, no_place = (current->flags & VERSION_TOMBSTONE) != 0;
+    if (no_place && current->object_time == WITHDRAWAL_TIME) /* nothing is left, whoever has taken it back */
+        return SLUICE_OK;
     enum sluice_status status = is_newer(self, current, &writer, &newer);
     if (status != SLUICE_OK || !newer)
         return status;
