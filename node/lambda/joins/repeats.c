@@ -84,7 +84,7 @@ static int by_key_and_time(const void *left, const void *right)
     return strcmp(a->key, b->key) ?: (a->from > b->from) - (a->from < b->from);
 }
 
-/* Is `later` a reading of the same key just after it? If it was taken back instead, its own span follows. */
+/* Is `later` a change of the same key just after it? */
 static bool is_close(const struct change *change, const struct change *later)
 {
     return later != nullptr && change != nullptr && later->from > change->to && later->from - change->to <= CLOSE_NS &&
@@ -97,10 +97,13 @@ static bool find_span(struct follower *self, const struct change *before, const 
 {
     const struct joins *joins = &self->joins;
     const bool is_relative = change->from < BACKDATED_ABSOLUTE_NS && change->to < BACKDATED_ABSOLUTE_NS;
-    uint64_t previous = is_close(before, change) ? before->from : 0, next = is_close(change, after) ? after->from : 0;
+    /* A neighbor may have taken its reading back. Its own span then follows, but only for the events before it. */
+    uint64_t previous = is_close(before, change) && before->time >= change->time ? before->from : 0;
+    uint64_t next = is_close(change, after) && after->time >= change->time ? after->from : 0;
     if ((next == 0 && sum(change->to, CLOSE_NS) < change->time &&
          !find_neighbor(self, change->key, change->to, false, &next)) ||
-        (previous == 0 && joins->near_ns != 0 && !find_neighbor(self, change->key, change->from, true, &previous)))
+        (previous == 0 && joins->near_ns != 0 && !is_close(before, change) &&
+         !find_neighbor(self, change->key, change->from, true, &previous)))
         return false;
     const uint64_t from = MAX(change->from - MIN(change->from, joins->near_ns), previous);
     const uint64_t present = is_relative ? BACKDATED_ABSOLUTE_NS - 1 : sum(change->time, lead_of(self));
