@@ -15,6 +15,7 @@ struct lambda__outputs {
     struct json_t *listed_joins, *unlisted_joins; /* the map's, and those that it lacks; see joins.h. May be NULL */
     struct json_t *followed;                      /* as joins_followed gives them */
     atomic_bool are_rewritten;                    /* even by a repeat that leaves them equal; needs no lock */
+    atomic_bool are_replaced;                     /* a backfill has yet to sweep the earlier ones; needs no lock */
     atomic_bool is_outdated; /* it has left a result outdated since its last backfill; needs no lock */
     bool is_listed_outdated; /* the map says so */
     uint64_t pause_ns;       /* the caller's; monotonic: no change is sent before */

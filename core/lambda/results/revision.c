@@ -345,9 +345,13 @@ static enum sluice_status revise(struct revision *self)
     struct earlier *earlier = &self->earlier;
     struct sluice_context *context = earlier->context;
     enum sluice_status status = match(self, 0);
-    const bool has_missed_sweep = context->run->event->replays && is_recomputed(context);
+    /* The sweep precedes a replay, and spares what a window has written since the backfill began. */
+    const bool has_missed_sweep =
+        (context->run->event->replays || earlier->window != nullptr) && is_recomputed(context);
+    /* The event may have the results of several runs, as it does until a sweep. */
     const bool may_be_several =
-        self->kind == REVISION_CORRECTION && earlier->events.size > 2 * sizeof(struct earlier_event);
+        (self->kind == REVISION_CORRECTION && earlier->events.size > 2 * sizeof(struct earlier_event)) ||
+        (self->kind != REVISION_AGAIN && atomic_load(&context->lambda->slot->outputs.are_replaced));
     if (status != SLUICE_OK || (self->kind == REVISION_AGAIN && !has_missed_sweep) ||
         (self->kind == REVISION_CORRECTION && !takes_place(earlier)))
         return status;

@@ -100,6 +100,10 @@ static void follow_lambda(struct lambda__outputs *self, const struct map *map, c
 {
     follow_joins(self, map, entry);
     atomic_store(&self->are_rewritten, entry != NULL && rewrites_equal(map, entry));
+    const struct map_background *backfill = entry != NULL ? &entry->background : NULL;
+    while (backfill != NULL && !replace_is_pending(backfill))
+        backfill = backfill->next;
+    atomic_store(&self->are_replaced, backfill != NULL);
     const json_t *listed = entry != NULL ? entry->outputs : NULL;
     if (!json_equal(self->listed, listed)) {
         json_decref(self->listed);
