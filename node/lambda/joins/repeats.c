@@ -11,14 +11,16 @@
 #include <sys/param.h>
 
 #include "api/sluice_blocking.h"
-#include "client/lambda/backfill/replacing.h"
+#include "client/lambda/runs/pipeline.h"
 #include "client/lambda/runs/runs.h"
 #include "client/objects/range.h"
 #include "core/base/pattern.h"
 #include "node/lambda/joins/follower__.h"
 #include "protocol/event_time/backdated.h"
 #include "protocol/event_time/corrections.h"
+#include "protocol/lambda/author.h"
 #include "protocol/lambda/waiting.h"
+#include "protocol/stored_type.h"
 
 constexpr uint64_t CLOSE_NS = NS_PER_S; /* so short a span is not worth a request for its exact end */
 /* The span of a key's newest reading is *open*: it reaches to the present. If old readings keep coming, as from a
@@ -161,36 +163,55 @@ struct requests {
     struct inner_call *call;
 };
 
-struct writer_request {
+struct authors_request {
     const struct sluice_object *event;
-    struct version_writer *out;
+    struct bytes *out;
 };
 
-static void start_writer(struct sluice_client *client, const void *request, void *arg)
+static void start_authors(struct sluice_client *client, const void *request, void *arg)
 {
-    const struct writer_request *self = request;
-    sluice__version_writer(client, &FOLLOWER_CALL, self->event->key, self->event->version, self->out,
-                           follower__answered, arg);
+    const struct authors_request *self = request;
+    const struct sluice_object *event = self->event;
+    const struct query_authors span = {event->object_time_ns, event->object_time_ns, event->version - 1};
+    sluice__authors(client, &FOLLOWER_CALL, event->key, span, self->out, follower__answered, arg);
+}
+
+/* A reinstatement has written the event's results again under its own origin, which a fan-in needs for all its inputs.
+ * The origin stays zero if the event has gone. */
+static bool find_origin(struct follower *follower, const struct sluice_object *event, struct run_origin *out)
+{
+    struct bytes reply = {};
+    struct authored each;
+    struct sluice_answer *answer = follower__call(follower, start_authors, &(struct authors_request){event, &reply});
+    for (size_t at = 0; authors_next(reply.data, reply.size, &at, &each) == 1;) {
+        const struct stored_type type = stored_type_read(each.view.content_type, each.view.record->content_type_size);
+        const bool reinstates = (each.author->flags & WIRE_AUTHOR_COPY) != 0 &&
+                                each.author->sequence == event->version &&
+                                labels_have(type.labels, type.labels_size, REINSTATED_LABEL) &&
+                                !labels_backdated(type.labels, type.labels_size);
+        if (each.view.record->version == event->version || (reinstates && out->id != 0))
+            *out = each.author->origin;
+    }
+    const bool goes_on = answer != nullptr;
+    sluice_answer_free(answer);
+    bytes_free(&reply);
+    return goes_on;
 }
 
 /* The text stays NULL if the event has gone. */
 static bool describe(struct follower *follower, bool repeats, struct request *self)
 {
     const struct sluice_object *event = self->event;
-    struct version_writer writer;
-    struct sluice_answer *answer = follower__call(follower, start_writer, &(struct writer_request){event, &writer});
-    if (answer == nullptr)
+    struct run_origin origin = {};
+    if (!find_origin(follower, event, &origin))
         return false;
-    const bool is_there = answer->status == SLUICE_OK;
-    sluice_answer_free(answer);
-    if (!is_there)
+    if (origin.id == 0)
         return true;
-    const struct run_origin *origin = &writer.author.origin;
     json_auto_t *record = json_pack(
         "{s:s, s:I, s:I, s:I, s:I, s:o, s:I, s:s%, s:o}", "key", event->key, "version", (json_int_t)event->version,
         "shard", (json_int_t)event->shard, "revision", (json_int_t)event->revision, "time_ns",
         (json_int_t)event->time_ns, "origin",
-        json_sprintf("%" PRIu64 " %" PRIu64 " %" PRIu64, origin->time, origin->object_time, origin->id), "marks",
+        json_sprintf("%" PRIu64 " %" PRIu64 " %" PRIu64, origin.time, origin.object_time, origin.id), "marks",
         (json_int_t)(RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES), "labels", event->labels ?: "",
         event->labels_size, JOINS_MEMBER, repeats ? json_incref(follower->joins.keys) : json_array());
     self->text = json_dumps(record, JSON_COMPACT);
