@@ -8,6 +8,7 @@
 #include "core/versions/rules/trimmed.h"
 #include "tests/check/check.h"
 #include "tests/sim/images/images.h"
+#include "tests/sim/results/results.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/workloads/bulk.h"
 #include "tests/sim/workloads/cuts.h"
@@ -42,6 +43,8 @@ static void check_entry(struct sim_node *node, uint32_t group, struct versions *
         log->entries = realloc(log->entries, log->capacity * sizeof(*log->entries));
     }
     log->entries[log->count++] = chosen;
+    if (sim.results_run)
+        sim_results_take(versions, entry);
     if (sim.images_run) {
         log->entries[log->count - 1].entry = *entry;
         if (entry->body != NULL)

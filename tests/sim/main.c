@@ -1,7 +1,7 @@
 /* The simulator's command line: one seed, or many.
  *
  * sim [--seed N] [--seeds COUNT | --minutes M] [--steps EVENTS | --zones NODES | --healing | --balance | --images]
- *     [--verbose] */
+ *     [--results] [--verbose] */
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
@@ -16,6 +16,7 @@
 #include "tests/sim/operations/scrub.h"
 #include "tests/sim/operations/slow_disks.h"
 #include "tests/sim/operations/zones.h"
+#include "tests/sim/results/results.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/workloads/delivered.h"
 
@@ -55,25 +56,30 @@ static void aborted(int number)
     raise(number);
 }
 
+static void check_end(void)
+{
+    sim_delivered_settle();
+    sim_check_history();
+    sim_check_end();
+    sim_check_users();
+    sim_check_sensors();
+    sim_scrub_check_end();
+}
+
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"seed", required_argument, NULL, 's'},
-                                            {"seeds", required_argument, NULL, 'n'},
-                                            {"minutes", required_argument, NULL, 'm'},
-                                            {"steps", required_argument, NULL, 't'},
-                                            {"verbose", no_argument, NULL, 'v'},
-                                            {"zones", required_argument, NULL, 'z'},
-                                            {"healing", no_argument, NULL, 'h'},
-                                            {"balance", no_argument, NULL, 'b'},
-                                            {"dispatch", no_argument, NULL, 'p'},
-                                            {"delivery", no_argument, NULL, 'y'},
-                                            {"slow-disks", no_argument, NULL, 'd'},
-                                            {"images", no_argument, NULL, 'i'},
-                                            {0}};
+    static const struct option options[] = {
+        {"seed", required_argument, NULL, 's'},    {"seeds", required_argument, NULL, 'n'},
+        {"minutes", required_argument, NULL, 'm'}, {"steps", required_argument, NULL, 't'},
+        {"verbose", no_argument, NULL, 'v'},       {"zones", required_argument, NULL, 'z'},
+        {"healing", no_argument, NULL, 'h'},       {"balance", no_argument, NULL, 'b'},
+        {"dispatch", no_argument, NULL, 'p'},      {"delivery", no_argument, NULL, 'y'},
+        {"slow-disks", no_argument, NULL, 'd'},    {"images", no_argument, NULL, 'i'},
+        {"results", no_argument, NULL, 'r'},       {0}};
     uint64_t seed = 1, seeds = 1, steps = 20000, done = 0, zoned_nodes = 0;
     double minutes = 0, begin = seconds();
     struct sim_totals totals = {0};
-    bool healing = false, balance = false, slow_disks = false, images = false;
+    bool healing = false, balance = false, slow_disks = false, images = false, results = false;
     int option;
     audit_enabled = true;
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1) {
@@ -95,6 +101,8 @@ int main(int argc, char **argv)
             slow_disks = true;
         else if (option == 'i')
             images = true;
+        else if (option == 'r')
+            results = true;
         else if (option == 'p')
             sim_delivers = sim_dispatches = true;
         else if (option == 'y')
@@ -115,7 +123,9 @@ int main(int argc, char **argv)
     signal(SIGSEGV, aborted);
     for (; done < seeds && (minutes <= 0 || seconds() - begin < 60 * minutes); done++) {
         sim.zoned_nodes = (uint32_t)zoned_nodes;
-        if (healing)
+        if (results)
+            sim_results_run(seed + done);
+        else if (healing)
             sim_healing_run(seed + done);
         else if (balance)
             sim_balance_run(seed + done);
@@ -127,19 +137,15 @@ int main(int argc, char **argv)
             sim_zones_run(seed + done);
         else
             sim_run_seed(seed + done, steps);
-        sim_delivered_settle();
-        sim_check_history();
-        sim_check_end();
-        sim_check_users();
-        sim_check_sensors();
-        sim_scrub_check_end();
+        if (!results)
+            check_end();
         add(&totals, &sim.totals);
         if (seeds == 1) {
             printf("seed %llu: ", COUNT(seed));
             print(&sim.totals);
             printf(", trace %016llx\n", COUNT(sim.trace));
         } else if ((done + 1) % 100 == 0) {
-            printf("%llu seeds: %llu operations\n", COUNT(done + 1), COUNT(totals.operations));
+            printf("%llu seeds: %llu operations\n", COUNT(done + 1), COUNT(totals.operations + totals.readings));
             fflush(stdout);
         }
         sim_clear();

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/crc.h"
+#include "protocol/lambda/run.h"
 #include "tests/sim/images/images.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/upgrade.h"
@@ -82,6 +83,18 @@ void sim_map_make_empty(void)
 {
     struct map_pool pool = root_pool();
     found((struct map){.pools = &pool, .pool_count = 1});
+}
+
+void sim_map_make_with_state(uint64_t lateness_ns)
+{
+    struct map_pool pools[2] = {root_pool(), root_pool()};
+    pools[0].shard_count--;
+    pools[0].lateness_ns = lateness_ns;
+    pools[1].prefix = (char[]){RUN_STATE_POOL};
+    pools[1].affinity = (char[]){RUN_STATE_AFFINITY};
+    pools[1].shards += pools[0].shard_count;
+    pools[1].shard_count = pools[1].retention_count = 1;
+    found((struct map){.pools = pools, .pool_count = 2});
 }
 
 void sim_map_make(void)

@@ -5,6 +5,7 @@
 #include "tests/sim/operations/healing.h"
 #include "tests/sim/operations/scrub.h"
 #include "tests/sim/platform/clocks.h"
+#include "tests/sim/results/runtime.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/upgrade.h"
 #include "tests/sim/workloads/delivered.h"
@@ -50,17 +51,17 @@ static enum sluice_status env_map_apply(void *arg, const struct entry *entry, st
 
 static void env_control(void *arg, void *link, const struct wire_header *header, const void *body)
 {
-    (void)body;
-    sim_map_answer(arg, link, header);
+    if (!sim_runtime_request(arg, link, header, body))
+        sim_map_answer(arg, link, header);
 }
 
 static void env_role(void *arg, uint32_t group, uint64_t epoch, bool leading)
 {
-    (void)epoch;
     sim.totals.elections += leading;
     sim_say("node %u %s group %u", ((struct sim_node *)arg)->id, leading ? "leads" : "leads no more", group);
     if (group != MAP_GROUP)
         sim_lambda_role(arg, group, leading);
+    sim_runtime_role(arg, group, epoch, leading);
 }
 
 static void strike_leader(struct sim_event *event)
@@ -159,6 +160,7 @@ static void env_map_came(void *arg, const struct map *map)
 {
     (void)map;
     sim_map_tell(arg);
+    sim_runtime_map_changed(arg);
 }
 
 static const char *env_logged_map(void *arg)
@@ -238,6 +240,7 @@ void sim_node_round(struct sim_node *node)
     host_flush(node->host);
     participant_follow(node->participant);
     sim_lambda_round(node);
+    sim_runtime_round(node);
     look_for_admitted(node);
     sim_check_node(node);
     sim_map_check(node);
@@ -343,6 +346,8 @@ void sim_node_start(struct sim_node *node)
         .code = sim_code,
         .control = env_control,
         .role = env_role,
+        .left = sim_runtime_left,
+        .map = sim.results_run ? sim_runtime_map : NULL,
         .caught_up = env_caught_up,
         .members = env_members,
         .installed = env_installed,
@@ -362,7 +367,9 @@ void sim_node_start(struct sim_node *node)
         host_peer_up(node->host, (uint16_t)id, sim.relays);
     }
     sim_say("node %u starts as process %llu", node->id, (unsigned long long)node->incarnation);
+    sim_runtime_create(node);
     open_participant(node);
+    sim_runtime_start(node);
     sim_lambda_start(node);
     sim_node_round(node);
     sim_check_cuts(node);
@@ -376,6 +383,7 @@ void sim_node_crash(struct sim_node *node)
     sim_say("node %u ends", node->id);
     sim_links_of_node(node);
     sim_lambda_stop(node);
+    sim_runtime_kill(node);
     sim_wires_of_node(node);
     sim_direct_of_node(node);
     for (uint32_t group = 0; group <= sim.group_count; group++) {

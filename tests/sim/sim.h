@@ -210,40 +210,43 @@ struct sim_client {
 
 /* What a run did, to be said in one line. */
 #define SIM_TOTALS(x)                                                                                                  \
-    x(operations, "operations") x(images, "images") x(images_resumed, "images resumed") x(                             \
-        images_restored, "chains restored") x(restores_begun, "restores begun") x(reads_compared, "reads compared")    \
-        x(delivered, "early responses") x(delivered_lost, "of them lost") x(expired, "objects expired") x(             \
-            purged, "purges") x(acknowledged, "acknowledged writes") x(reads, "reads") x(unknown, "unknown outcomes")  \
-            x(batches, "batches") x(cuts, "cuts") x(cuts_again, "keys of cuts read again") x(                          \
-                ranged, "versions of ranges") x(restores, "backups brought back") x(sights, "reads by object time")    \
-                x(fixed, "fixed ones") x(late, "late versions") x(events, "events watched") x(                         \
-                    resumed, "watches resumed") x(repeated,                                                            \
-                                                  "writes repeated by key") x(coded, "patches applied by users' code") \
-                    x(effects, "requests of lambdas") x(effects_again, "that failed") x(cursors, "cursors moved") x(   \
-                        outboxes,                                                                                      \
-                        "outboxes taken over") x(conflicts,                                                            \
-                                                 "conflicts over state") x(elections, "elections")                     \
-                        x(transfers, "transfers") x(placements, "placements") x(maps, "maps") x(                       \
-                            wiped, "nodes made empty") x(relabelled, "nodes relabelled")                               \
-                            x(computing, "compute nodes") x(staged, "staged writes") x(references, "references")       \
-                                x(references_missed, "references missed") x(replaced, "replaced disks") x(             \
-                                    rolled_back, "rolled-back disks") x(member_changes, "changes of members")          \
-                                    x(snapshots, "snapshots")                                                          \
-                                        x(crashes, "crashes") x(pauses, "pauses") x(partitions, "partitions")          \
-                                            x(links_broken, "broken links")                                            \
+    x(readings, "changes of readings") x(results, "results compared") x(operations, "operations") x(images, "images")  \
+        x(images_resumed, "images resumed") x(images_restored, "chains restored") x(restores_begun, "restores begun")  \
+            x(reads_compared, "reads compared") x(delivered, "early responses") x(delivered_lost, "of them lost") x(   \
+                expired, "objects expired") x(purged, "purges") x(acknowledged, "acknowledged writes")                 \
+                x(reads, "reads") x(unknown, "unknown outcomes") x(batches, "batches") x(cuts, "cuts") x(              \
+                    cuts_again, "keys of cuts read again") x(ranged, "versions of ranges") x(restores,                 \
+                                                                                             "backups brought back")   \
+                    x(sights, "reads by object time") x(fixed, "fixed ones") x(late, "late versions") x(               \
+                        events, "events watched") x(resumed, "watches resumed") x(repeated, "writes repeated by key")  \
+                        x(coded, "patches applied by users' code") x(effects, "requests of lambdas") x(                \
+                            effects_again, "that failed") x(cursors, "cursors moved")                                  \
+                            x(outboxes, "outboxes taken over") x(conflicts, "conflicts over state") x(                 \
+                                elections, "elections")                                                                \
+                                x(transfers, "transfers") x(placements, "placements") x(maps, "maps") x(               \
+                                    wiped, "nodes made empty") x(relabelled,                                           \
+                                                                 "nodes relabelled") x(computing, "compute nodes")     \
+                                    x(staged, "staged writes") x(references, "references")                             \
+                                        x(references_missed, "references missed") x(replaced, "replaced disks") x(     \
+                                            rolled_back,                                                               \
+                                            "rolled-back disks") x(member_changes,                                     \
+                                                                   "changes of members") x(snapshots, "snapshots")     \
+                                            x(crashes, "crashes") x(pauses, "pauses") x(partitions, "partitions") x(   \
+                                                links_broken,                                                          \
+                                                "broken links")                                                        \
                                                 x(payloads, "payloads apart") x(relayed, "passed on") x(               \
                                                     corrupted, "damaged frames") x(jumps, "clock jumps")               \
                                                     x(torn, "torn writes") x(write_errors, "failed writes") x(         \
-                                                        damaged, "damaged copies of logs")                             \
-                                                        x(flipped, "logs with flipped bits") x(lost_writes,            \
-                                                                                               "with lost writes")     \
-                                                            x(misdirected, "with misdirected writes") x(               \
-                                                                bad_sectors, "with unreadable sectors")                \
-                                                                x(lost_segments, "with missing segments") x(           \
-                                                                    lost_replicas, "replicas that began with a loss")  \
-                                                                    x(read_errors, "entries that could not be read")   \
-                                                                        x(repairs, "repaired from peers") x(           \
-                                                                            slow_reads, "reads that took a while")     \
+                                                        damaged,                                                       \
+                                                        "damaged copies of logs") x(flipped, "logs with flipped bits") \
+                                                        x(lost_writes, "with lost writes") x(                          \
+                                                            misdirected, "with misdirected writes")                    \
+                                                            x(bad_sectors, "with unreadable sectors") x(               \
+                                                                lost_segments, "with missing segments")                \
+                                                                x(lost_replicas, "replicas that began with a loss") x( \
+                                                                    read_errors, "entries that could not be read")     \
+                                                                    x(repairs, "repaired from peers")                  \
+                                                                        x(slow_reads, "reads that took a while")       \
                                                                             x(full_disks, "full disks")                \
                                                                                 x(recycled, "recycled segments") x(    \
                                                                                     placed, "frames placed directly")  \
@@ -318,6 +321,7 @@ struct sim {
     bool slow_disks_run;  /* see slow_disks.c */
     bool healing_run;     /* see healing.c */
     bool images_run;      /* see images/images.c */
+    bool results_run;     /* see results/results.c */
     bool is_target;       /* the cluster has taken the original's place, for a restore */
     bool restoring;       /* and is not open to clients yet */
     uint64_t discarded;   /* epoch of the latest map in which that restore has discarded the shards; 0: none */
@@ -475,6 +479,8 @@ void sim_store_scrub(uint32_t group);
 void sim_map_make(void);
 /* The first map of a cluster that has only a root pool without options. */
 void sim_map_make_empty(void);
+/* The same with a lateness, and with the pool of the lambdas' state in the last shard. */
+void sim_map_make_with_state(uint64_t lateness_ns);
 void sim_map_free(void);
 /* The first change of a fresh cluster; heap. */
 char *sim_map_bootstrap(void);
@@ -497,6 +503,8 @@ void sim_link_send(struct fabric_link *link, const struct slice *parts, unsigned
 uint64_t sim_link_pending(struct fabric_link *link);
 void sim_link_break(struct fabric_link *link);
 void sim_links_of_node(const struct sim_node *node);
+/* Its process has ended. */
+void sim_links_of_user(const struct sim_user *user);
 void sim_links_free(void);
 void sim_clients_start(void);
 void sim_client_reply(uint32_t client, const uint8_t *data, size_t size);

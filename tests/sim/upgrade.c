@@ -15,6 +15,8 @@ static struct {
 uint32_t sim_founded_level(void)
 {
     const uint64_t share = sim.seed % 13;
+    if (sim.results_run)
+        return MAP_LEVEL;
     /* A volatile run's first map names the processes, so only a lower level makes them register their addresses. */
     return share < 2 && !sim.is_target ? 1 : share < 8 || sim.memory_only ? MAP_LEVEL - 1U : MAP_LEVEL;
 }

@@ -23,6 +23,8 @@ void sim_fail(const char *format, ...)
                 sim_is_balance_run() ? "balance" : "healing");
     else if (sim.slow_disks_run)
         fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--slow-disks\n", (unsigned long long)sim.seed);
+    else if (sim.results_run)
+        fprintf(stderr, "\nTo see it again: make sim SEED=%llu ARGS=--results\n", (unsigned long long)sim.seed);
     else if (sim.images_run)
         fprintf(stderr, "\nTo see it again: make sim SEED=%llu STEPS=%llu ARGS=--images\n",
                 (unsigned long long)sim.seed, (unsigned long long)sim.steps);

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "core/rdma/fabric.h"
+#include "tests/sim/platform/threads.h"
+#include "tests/sim/results/runtime.h"
 #include "tests/sim/sim.h"
 
 struct message {
@@ -77,6 +79,7 @@ static void reach_client(struct sim_event *event)
         *fabric->inbox_tail = message;
         fabric->inbox_tail = &message->next;
         sim_user_turn(fabric->user);
+        sim_threads_ring(fabric->user);
     }
     free(event->data);
     free(event);
@@ -105,6 +108,7 @@ static void reach_node(struct sim_event *event)
         if (event->data == NULL) {
             host_client_down(node->host, link);
             sim_map_link_down(node, link);
+            sim_runtime_link_down(node, link);
         } else if (!link->broken && event->c != 0) {
             struct buf *body = buf_dup(event->data + event->c, (uint32_t)(event->size - event->c));
             ASSERT(body != NULL);
@@ -134,6 +138,13 @@ void sim_links_of_node(const struct sim_node *node)
     for (struct fabric_link *link = sim.links; link != NULL; link = link->next)
         if (link->peer.node == node->id)
             sim_link_break(link);
+}
+
+void sim_links_of_user(const struct sim_user *user)
+{
+    for (struct fabric_link *link = sim.links; link != NULL; link = link->next)
+        if (link->fabric != NULL && link->fabric->user == user)
+            fabric_link_close(link);
 }
 
 /* A link bears no loss: it breaks. */
