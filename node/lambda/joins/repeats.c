@@ -182,14 +182,20 @@ static bool find_origin(struct follower *follower, const struct sluice_object *e
 {
     struct bytes reply = {};
     struct authored each;
+    uint64_t same[AUTHORS_PAGE]; /* the event's version and its copies, which may be copies of each other */
+    size_t count = 0;
     struct sluice_answer *answer = follower__call(follower, start_authors, &(struct authors_request){event, &reply});
     for (size_t at = 0; authors_next(reply.data, reply.size, &at, &each) == 1;) {
         const struct stored_type type = stored_type_read(each.view.content_type, each.view.record->content_type_size);
-        const bool reinstates = (each.author->flags & WIRE_AUTHOR_COPY) != 0 &&
-                                each.author->sequence == event->version &&
-                                labels_have(type.labels, type.labels_size, REINSTATED_LABEL) &&
-                                !labels_backdated(type.labels, type.labels_size);
-        if (each.view.record->version == event->version || (reinstates && out->id != 0))
+        size_t original = (each.author->flags & WIRE_AUTHOR_COPY) != 0 ? 0 : count;
+        while (original < count && same[original] != each.author->sequence)
+            original++;
+        const bool is_own = each.view.record->version == event->version;
+        if (count == AUTHORS_PAGE || (!is_own && original == count))
+            continue;
+        same[count++] = each.view.record->version;
+        if (is_own || (labels_have(type.labels, type.labels_size, REINSTATED_LABEL) &&
+                       !labels_backdated(type.labels, type.labels_size)))
             *out = each.author->origin;
     }
     const bool goes_on = answer != nullptr;
