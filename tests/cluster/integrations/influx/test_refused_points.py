@@ -6,14 +6,15 @@ import time
 import pytest
 from harness import Cluster
 from influx_kit import T0, Database
+from token_tools import secured
 from waiting import wait_for
 
 MS = 10**6
 
 
-def write_partly(db, lines, words, query=""):
+def write_partly(db, lines, words, query="", **sender):
     """The numbers of refused and stored points."""
-    answer = db.write(lines if not isinstance(lines, list) else "\n".join(lines), query)
+    answer = db.write(lines if not isinstance(lines, list) else "\n".join(lines), query, **sender)
     error = answer.json["error"] if answer.body else ""
     assert answer.status == 400 and error.startswith("partial write: line ") and words in error, answer.body
     refused, stored = error.split("Points refused: ")[1].split("; stored: ")
@@ -25,9 +26,11 @@ def test_points_that_a_source_has_passed_count_and_their_refused_replacements_co
     db.cluster.cli("pool", "put", f"{db.name}/patient", "--lateness", "1h")
     passed = time.time_ns() - 60_000 * MS
     db.cluster.cli("input", "progress", "analyzer", "--until", f"{passed}ns")
-    wait_for(lambda: db.write(f"probe w=1 {passed - time.time_ns() % MS - 1}", "&replace=true").status == 400)
     lines = [f"{name},s={s} v=1 {passed + (step * 10 + 1) * MS}" for step in range(-20, 2) for s in range(3) for name in ("m", "patient")]
-    assert write_partly(db, lines, "lateness", "&replace=true") == (60, 72)
+    with secured(db.cluster) as server:
+        writer = {"port": server.port, "Authorization": f"Token {server.root.create(f'write:{db.name}/').token}"}
+        wait_for(lambda: db.write(f"probe w=1 {passed - time.time_ns() % MS - 1}", "&replace=true", **writer).status == 400)
+        assert write_partly(db, lines, "admin role", "&replace=true", **writer) == (60, 72)
     assert db.count("v") == 72
     assert db.write("\n".join(lines)).status == 204
     assert db.count("v") == 132
