@@ -3,6 +3,7 @@
 #include "core/base/panic.h"
 #include "core/shard/common/common__.h"
 #include "core/shard/read/precedence.h"
+#include "core/shard/replication/repair.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/corrections.h"
 #include "core/versions/step.h"
@@ -115,6 +116,17 @@ static bool add_to_page(void *arg, const struct version *version)
     if (self->status == SLUICE_OK)
         self->status =
             logged__read(self->replica->versions, version->revision, version->operation, &logged, self->damaged);
+    if (self->status == SLUICE_CORRUPT && repair__lost(self->replica, version->revision)) {
+        /* The version still counts, so it is listed as if a client had written it. */
+        static const struct {
+            struct wire_command command;
+            struct wire_operation put;
+        } plain = {{.version = 1, .kind = WIRE_COMMAND_WRITE, .operation_count = 1}, {.kind = WIRE_PUT}};
+        logged.command = &plain.command;
+        logged.view.operation = &plain.put;
+        self->status = SLUICE_OK;
+        *self->damaged = 0;
+    }
     if (self->status == SLUICE_OK) {
         self->status =
             append(self->replica, &logged, version, (struct query_author){.with_evidence = true, .with_copies = true},
