@@ -6,7 +6,9 @@ import pytest
 from harness import Cluster
 from results_kit import PAST, SECOND, Site
 
+ANSWERED_TIMEOUT_S = 3
 BRANCH = """
+import sluice  # or the first decode() would import it, within the fan-in's timeout
 @on_prefix("SITE/frames")
 def branch(frame, context):
     time.sleep(OPTIONS.get("pause", 0))
@@ -44,7 +46,7 @@ def install(site, *options, pause=0, **config):
 
 
 def answered(site, *options, **config):
-    install(site, *options, **{"timeout": 1} | config)
+    install(site, *options, **{"timeout": ANSWERED_TIMEOUT_S} | config)
     site.load("frames", {1: 1, 2: 2, 3: 3})
     site.expect("answers", {1: 2, 2: 4, 3: 6})
 
@@ -62,7 +64,7 @@ def test_it_follows_corrections_and_withdrawals_of_its_origin(site):
 
 def test_it_follows_branches_that_are_repeated_after_its_timeout(site):
     answered(site)
-    time.sleep(1.2)
+    time.sleep(ANSWERED_TIMEOUT_S + 0.2)
     site.load("scale", {2: 5}, replace=True)
     site.expect("answers", {1: 2, 2: 20, 3: 6})
     site.load("scale", {2: 7}, replace=True)
