@@ -101,7 +101,7 @@ __attribute__((noinline)) static bool withholds_revision(const struct lambda_fee
                                       : lambda__feed_receiver(feed, version);
     if (lambda == NULL || lambda->options.limits.network == 0)
         return false;
-    lambda__count(lambda->slot, "withheld_revisions", 1);
+    lambda__outdated(lambda->slot, LAMBDA__WITHHELD_REVISIONS);
     return true;
 }
 

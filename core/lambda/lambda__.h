@@ -370,6 +370,9 @@ void lambda__print_lines(struct lambda__slot *slot, const char *format, ...) __a
  * one. */
 size_t lambda__tidy(char *text, size_t size, bool lines);
 void lambda__count(struct lambda__slot *slot, const char *name, int64_t delta);
+/* Counts a result that does not follow its inputs, and gives the lambda `results_outdated`. */
+enum lambda__outdated { LAMBDA__OUTDATED_RUNS, LAMBDA__WITHHELD_REVISIONS };
+void lambda__outdated(struct lambda__slot *slot, enum lambda__outdated why);
 
 /* report.c; under host->lock. */
 void lambda__slot_clear(struct lambda__slot *slot);

@@ -92,7 +92,7 @@ bool revision__begin(struct revision *self, struct sluice_context *context, cons
     struct earlier *earlier = &self->earlier;
     self->skips = timer == nullptr && labels_retract(view->labels, strlen(view->labels));
     if (joined__is_notice(event)) {
-        lambda__count(context->lambda->slot, "outdated_runs", 1);
+        lambda__outdated(context->lambda->slot, LAMBDA__OUTDATED_RUNS);
         self->skips = true;
         return true;
     }
@@ -237,7 +237,7 @@ static void leave_outdated(struct sluice_context *context)
 {
     drop_writes(&context->outbox, is_any);
     drop_states(&context->outbox, is_no_timer);
-    lambda__count(context->lambda->slot, "outdated_runs", 1);
+    lambda__outdated(context->lambda->slot, LAMBDA__OUTDATED_RUNS);
 }
 
 static bool is_at(const struct earlier_result *result, const struct lambda__effect *effect)
@@ -363,7 +363,7 @@ static enum sluice_status revise(struct revision *self)
     if (has_missed_sweep)
         return earlier__retract_rest(earlier);
     if (self->kind == REVISION_CORRECTION && depends_on_order(self)) { /* it is a new event for state, which has both */
-        lambda__count(context->lambda->slot, "outdated_runs", 1);
+        lambda__outdated(context->lambda->slot, LAMBDA__OUTDATED_RUNS);
         return SLUICE_OK;
     }
     bool is_known = true;

@@ -138,7 +138,7 @@ static enum sluice_status take_back(struct page *self)
     for (size_t i = 0; i < self->count; i++)
         are_unknown |= listed_at(self, i)->is_restored && listed_at(self, i)->version < self->withdrawal;
     if (stay || are_unknown)
-        lambda__count(self->earlier.context->lambda->slot, "outdated_runs", 1);
+        lambda__outdated(self->earlier.context->lambda->slot, LAMBDA__OUTDATED_RUNS);
     return stay ? SLUICE_OK : earlier__retract_rest(&self->earlier);
 }
 

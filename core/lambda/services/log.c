@@ -110,10 +110,6 @@ void lambda__count(struct lambda__slot *slot, const char *name, int64_t delta)
     size_t size = name == NULL ? 0 : strlen(name);
     if (size == 0 || size >= sizeof(slot->counters->name) || !text_utf8_valid(name, size))
         return;
-    /* Counters start anew with the node, so the cluster map keeps the fact that these have risen. */
-    if ((strcmp(name, "outdated_runs") == 0 || strcmp(name, "withheld_revisions") == 0) &&
-        !atomic_exchange(&slot->outputs.is_outdated, true))
-        sem_post(&slot->host->watermarks_wake);
     pthread_mutex_lock(&slot->host->report_lock);
     size_t i = 0;
     while (i < slot->counter_count && strcmp(slot->counters[i].name, name) != 0)
@@ -130,4 +126,12 @@ void lambda__count(struct lambda__slot *slot, const char *name, int64_t delta)
     if (i < slot->counter_count)
         __builtin_add_overflow(slot->counters[i].value, delta, &slot->counters[i].value);
     pthread_mutex_unlock(&slot->host->report_lock);
+}
+
+/* Counters start anew with the node, so the cluster map keeps the fact that these have risen. */
+void lambda__outdated(struct lambda__slot *slot, enum lambda__outdated why)
+{
+    if (!atomic_exchange(&slot->outputs.is_outdated, true))
+        sem_post(&slot->host->watermarks_wake);
+    lambda__count(slot, why == LAMBDA__WITHHELD_REVISIONS ? "withheld_revisions" : "outdated_runs", 1);
 }

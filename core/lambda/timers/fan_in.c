@@ -338,7 +338,7 @@ static int input_revised(struct sluice_context *context, struct lambda__timer ti
 {
     if (context->lambda->options.limits.network != 0) {
         if (origin->id == timer.head.origin.id)
-            lambda__count(context->feed->slot, "withheld_revisions", 1);
+            lambda__outdated(context->feed->slot, LAMBDA__WITHHELD_REVISIONS);
         return 0;
     }
     timer.head.since = LAMBDA__ANSWERS_AGAIN;
@@ -427,7 +427,7 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
             return lambda__timed_fail(context, "repeating the fan-in", armed);
     }
     if (timer.timed.listed && is_retraction && lambda__revises_origin(view, origin))
-        lambda__count(context->feed->slot, "outdated_runs", 1);
+        lambda__outdated(context->feed->slot, LAMBDA__OUTDATED_RUNS);
     if (is_retraction || context->timer_waits || labels_have(labels, strlen(labels), REINSTATED_LABEL))
         return LAMBDA__SKIP;
     struct fan_in__inputs inputs = {0};

@@ -164,7 +164,10 @@ static int list_parse(struct sluice_context *context, const struct lambda__watch
 static void count_unused(const struct sluice_context *context, const struct lambda__timer *timer, bool is_late)
 {
     const bool is_revised = is_late && lambda__revises_origin(context->event, &timer->head.origin);
-    lambda__count(context->feed->slot, is_revised ? "outdated_runs" : is_late ? "late_inputs" : "extra_inputs", 1);
+    if (is_revised)
+        lambda__outdated(context->feed->slot, LAMBDA__OUTDATED_RUNS);
+    else
+        lambda__count(context->feed->slot, is_late ? "late_inputs" : "extra_inputs", 1);
 }
 
 static bool note_first(void *arg, const struct fan_in__input *input)

@@ -215,7 +215,7 @@ static int reopen(struct sluice_context *context, struct lambda__timer timer, ui
             (result = lambda__timer_postpone(context, &timer)) != 0)
             continue;
         if (context->lambda->options.limits.network != 0)
-            lambda__count(context->lambda->slot, "withheld_revisions", 1);
+            lambda__outdated(context->lambda->slot, LAMBDA__WITHHELD_REVISIONS);
         else
             result = lambda__timer_arm(context, &timer);
     }

@@ -299,3 +299,10 @@ def sort(reading, context):
     site.load("raw", {1: 2}, replace=True)
     site.expect("low", {1: 2})
     site.expect("high", {})
+
+
+def test_a_handlers_own_counter_does_not_mark_its_results_as_outdated(site):
+    site.install("counts", '@on_prefix("SITE/in")\ndef run(event, context):\n    context.count("outdated_runs")\n    context.put("SITE/out", 1)\n')
+    site.load("in", {1: 1})
+    site.cluster.wait_for(lambda: site.status("counts").get("outputs"), 30, "the map does not get the outputs")
+    assert site.status("counts")["counters"]["outdated_runs"] == 1 and "results_outdated" not in site.status("counts")
