@@ -101,6 +101,11 @@ void python_run_begin(struct python_run *self, uint64_t timeout_ns)
     wake_by(self->until_ns);
 }
 
+struct python_run *python_run_own(void)
+{
+    return own;
+}
+
 void python_run_pause(void)
 {
     if (own != NULL)

@@ -391,7 +391,7 @@ static bool interpreter_start(const struct sluice_host *host)
         return false;
     }
     prelude = module_create("sluice_lambda", "sluice_lambda.py", (const char *)python_prelude);
-    bool good = prelude != NULL && streams_remember() && python_deadlines_start();
+    bool good = prelude != NULL && streams_remember() && python_imports_observe() && python_deadlines_start();
     if (!good) {
         PyErr_Print();
         host->error(host, "this node can't run Python: the module sluice_lambda does not load");
@@ -489,6 +489,8 @@ static int run_batch(struct sluice_context *context, const struct sluice_event *
         ((struct context *)view)->cut_ns = events[count > 0 ? count - 1 : 0]->object.time_ns;
         const uint64_t timeout_ns = event->timeout_ns;
         python_run_begin(&self, timeout_ns);
+        self.host = host;
+        self.context = context;
         result = finish(PyObject_Vectorcall(watch->function, arguments, 2, NULL), timeout_ns);
         python_run_end(&self);
     }

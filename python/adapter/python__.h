@@ -183,7 +183,11 @@ struct python_run {
     struct python_run *next, *previous;
     unsigned long thread;
     struct python_run *outer; /* of the same thread: the handler's, while a loader runs */
+    const struct sluice_host *host;
+    struct sluice_context *context; /* NULL: it is a loader's */
     uint64_t until_ns;
+    uint64_t import_ns; /* up to which the deadline has been moved for the imports in progress */
+    uint32_t imports;
     bool paused;
     bool late;
 };
@@ -193,6 +197,7 @@ bool python_deadlines_start(void);
 uint64_t python_now_ns(void);                                        /* monotonic */
 void python_run_begin(struct python_run *self, uint64_t timeout_ns); /* 0: no deadline */
 void python_run_end(struct python_run *self);
+struct python_run *python_run_own(void); /* the calling thread's, or NULL */
 /* Between the two, the calling thread's run may load a resource or a large value, which does not count toward its
  * deadline. */
 void python_run_pause(void);
@@ -201,5 +206,7 @@ void python_run_resume(uint64_t load_ns);
 bool python_run_extend(const struct sluice_host *host, struct sluice_context *context, uint64_t duration_ns);
 /* _time_left(): the seconds until the deadline of the calling thread's run. */
 PyObject *python_time_left(PyObject *module, PyObject *unused);
+/* imports.c: from now on, imports move their run's deadline. False with an exception set. */
+bool python_imports_observe(void);
 
 #endif

@@ -4,7 +4,6 @@ import importlib
 from typing import TYPE_CHECKING
 
 from . import _register
-from ._align import Aligned, align
 from ._errors import (
     Busy,
     CallFailed,
@@ -25,13 +24,7 @@ from ._errors import (
     Unavailable,
     Unprocessable,
 )
-from ._objects import Listing, Object, Snapshot
-from ._query import Group, Query, Row
-from ._resample import Resampler
-from ._tensor import Tensor
 from ._values import decode, encode
-from ._writes import Delete, Patch, Put
-from .signals._join import Signal
 
 __version__ = "0.8.0"
 __all__ = [
@@ -44,15 +37,29 @@ __all__ = [
 _register.with_fsspec()
 
 if TYPE_CHECKING:
+    from ._align import Aligned, align
     from ._async import AsyncClient, AsyncWatch
     from ._bulk import BulkResult
     from ._client import Client
+    from ._objects import Listing, Object, Snapshot
+    from ._query import Group, Query, Row
+    from ._resample import Resampler
+    from ._tensor import Tensor
     from ._watch import Watch
+    from ._writes import Delete, Patch, Put
+    from .signals._join import Signal
 else:
-    # Lambdas import this package too, and should not have to load http, ssl and asyncio.
-    _ON_DEMAND = {"Client": "._client", "Watch": "._watch", "AsyncClient": "._async", "AsyncWatch": "._async", "BulkResult": "._bulk"}
+    # Each sandbox of a lambda imports this package from its source, and most of them only encode and decode.
+    _MODULES = {"._align": "Aligned align", "._async": "AsyncClient AsyncWatch", "._bulk": "BulkResult", "._client": "Client",
+                "._objects": "Listing Object Snapshot", "._query": "Group Query Row", "._resample": "Resampler", "._tensor": "Tensor",
+                "._watch": "Watch", "._writes": "Delete Patch Put", ".signals._join": "Signal"}
+    _ON_DEMAND = {name: module for module, names in _MODULES.items() for name in names.split()}
 
     def __getattr__(name: str) -> object:
         if name not in _ON_DEMAND:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(importlib.import_module(_ON_DEMAND[name], __name__), name)
+        globals()[name] = found = getattr(importlib.import_module(_ON_DEMAND[name], __name__), name)
+        return found
+
+    def __dir__() -> list[str]:
+        return [*{*globals(), *_ON_DEMAND}]

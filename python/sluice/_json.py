@@ -1,7 +1,6 @@
 """Dataclasses as JSON, and back by their type annotations."""
 
 import base64
-import dataclasses
 import enum
 import re
 import sys
@@ -16,10 +15,15 @@ def is_array_type(kind: object) -> bool:
     return "numpy" in sys.modules and (typing.get_origin(kind) or kind) is sys.modules["numpy"].ndarray
 
 
+def _is_dataclass(value: object) -> bool:
+    """That module is slow to import, and whoever has a dataclass has imported it."""
+    return "dataclasses" in sys.modules and sys.modules["dataclasses"].is_dataclass(value)
+
+
 def simplify(value: Any) -> object:
     """The `default` of json.dumps."""
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if _is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in sys.modules["dataclasses"].fields(value)}
     if isinstance(value, enum.Enum):
         return value.value
     if isinstance(value, date):
@@ -68,7 +72,7 @@ def _hints(kind: type) -> dict[str, Any]:
 def _dataclass(data: Any, kind: Any, where: str) -> object:
     """Ignores unknown members, so that writers can add fields before readers know them."""
     _expect(data, dict, "a JSON object", where)
-    hints = _hints(kind)
+    dataclasses, hints = sys.modules["dataclasses"], _hints(kind)
     given, later = {}, {}
     for field in dataclasses.fields(kind):
         if field.name in data:
@@ -140,7 +144,7 @@ def build(data: Any, kind: Any, where: str) -> Any:
         return _union(data, arguments, where)
     if origin in _CONTAINERS:
         return _collection(data, origin, arguments, where)
-    if dataclasses.is_dataclass(origin):
+    if _is_dataclass(origin):
         return _dataclass(data, origin, where)
     if is_array_type(origin):
         dtype = typing.get_args(arguments[1])[0] if arguments else None  # of NDArray[dtype]

@@ -8,7 +8,6 @@ from results_kit import PAST, SECOND, Site
 
 ANSWERED_TIMEOUT_S = 3
 BRANCH = """
-import sluice  # or the first decode() would import it, within the fan-in's timeout
 @on_prefix("SITE/frames")
 def branch(frame, context):
     time.sleep(OPTIONS.get("pause", 0))
