@@ -6,7 +6,7 @@
 
 #include "api/sluice_labels.h"
 
-#define STORED_LABELS_MAX      (SLUICE_LABELS_MAX + 7U)       /* with the source time and each mark */
+#define STORED_LABELS_MAX      (SLUICE_LABELS_MAX + 8U)       /* with the source time and each mark */
 #define STORED_LABELS_TEXT_MAX (SLUICE_LABELS_TEXT_MAX + 64U) /* enough for any marks that a version has at once */
 
 /* Request: the client takes all marks. Other clients get what stored_labels_trim leaves. */

@@ -311,9 +311,11 @@ static enum sluice_status walk_version(const struct walk *self, const struct hot
 /* ---- Late versions ---- */
 
 /* For the on-time version that follows a late one at its time. Only an import could store it at a final time. */
-static bool takes_place_of_late(const struct versions *self, const struct version *next)
+static bool takes_place_of_late(const struct versions *self, const struct version *late, const struct version *next)
 {
-    return !version_is_restated(next) && (next->time < self->late.since || (next->flags & VERSION_RESTORED) != 0);
+    const uint64_t since = version_late_since(late);
+    return !version_is_restated(next) &&
+           (since != 0 ? next->time < since : next->time < self->late.since || (next->flags & VERSION_RESTORED) != 0);
 }
 
 /* `*out`: this late version does not count. It was imported again, or it only ends a withdrawal. */
@@ -321,20 +323,21 @@ static enum sluice_status check_late(const struct walk *self, const struct hot_i
 {
     const struct run *on_time = current_up_to(self, CLOCK_ON_TIME);
     const struct hot_instant next = !self->forward ? self->passed : on_time != NULL ? on_time->at : *late;
-    struct version version;
-    enum sluice_status status = SLUICE_OK;
+    const bool is_followed = next.time == late->time && next.number > late->number;
+    struct version version, follower;
     *out = false;
-    if (late->time == WITHDRAWAL_TIME) {
-        status = walk_version(self, late, false, &version);
-        *out = status == SLUICE_OK && (version.flags & VERSION_TOMBSTONE) != 0;
-    } else if (next.time == late->time && next.number > late->number) {
-        status = walk_version(self, &next, false, &version);
-        *out = status == SLUICE_OK && takes_place_of_late(self->versions, &version);
-    } else {
+    if (late->time != WITHDRAWAL_TIME && !is_followed)
         return SLUICE_OK;
+    enum sluice_status status = walk_version(self, late, false, &version);
+    if (status != SLUICE_OK)
+        return status;
+    if (late->time == WITHDRAWAL_TIME) {
+        *out = (version.flags & VERSION_TOMBSTONE) != 0;
+    } else if ((status = walk_version(self, &next, false, &follower)) == SLUICE_OK) {
+        *out = takes_place_of_late(self->versions, &version, &follower);
+        version_release(&follower);
     }
-    if (status == SLUICE_OK)
-        version_release(&version);
+    version_release(&version);
     return status;
 }
 
@@ -615,11 +618,12 @@ enum sluice_status coverage__nearest(struct versions *self, struct slice key, ui
     return walk_close(&walk, SLUICE_OK);
 }
 
-enum sluice_status order__reach(struct versions *self, struct slice key, uint64_t until, uint64_t known,
+enum sluice_status order__reach(struct versions *self, struct slice key, uint64_t until, uint64_t known, bool late,
                                 struct order_reach *out)
 {
     struct versions_search search = {.steps = REACH_STEPS};
     struct walk walk = {.versions = self, .key = key, .skips_withdrawn = true, .search = &search};
+    walk.last_index = late ? last_index_at(self, UINT64_MAX, false) : CLOCK_ON_TIME;
     const enum sluice_status status = walk_open(&walk, (struct hot_instant){until, UINT64_MAX}, until, known);
     const struct run *last = walk_current(&walk);
     *out = (struct order_reach){.number = last != NULL && is_there(&walk, &last->at) ? last->at.number : 0,
@@ -768,13 +772,14 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
 
 struct import_search {
     const struct versions *versions;
+    const struct version *late;
     bool found;
 };
 
 static bool note_import(void *arg, const struct version *next)
 {
     struct import_search *self = arg;
-    self->found = takes_place_of_late(self->versions, next);
+    self->found = takes_place_of_late(self->versions, self->late, next);
     return false;
 }
 
@@ -782,7 +787,7 @@ enum sluice_status versions_imported_again(struct versions *self, const struct v
 {
     const struct versions_timeline span = {
         .from = late->object_time, .to = late->object_time, .behind = late->version, .on_time = true, .retained = true};
-    struct import_search search = {.versions = self};
+    struct import_search search = {.versions = self, .late = late};
     const enum sluice_status status =
         versions__counts_late(self, known)
             ? versions_object_history(self, (struct slice){late->key, late->key_size}, &span, note_import, &search)

@@ -28,6 +28,11 @@ struct json_t *vanished_presume(const struct json_t *begin, const struct json_t 
  * cannot trust the absence of a key from that pool's scope. */
 #define WIRE_RETAIN_VANISHED 6U
 
+/* --- Lost values --- */
+
+/* The content type of an empty version that takes the place of a backdated one whose value is lost. */
+#define RESTORED_LOST_TYPE "application/vnd.sluice.lost"
+
 /* --- Purges --- */
 
 /* In a backup, the tombstone of a purge has a content type that holds the `from_time` of its floor. If it is the first

@@ -9,6 +9,9 @@
 #define BACKDATED_LABEL "sluice/backdated"
 /* The version is the key's current value, but not a new reading. The label's value is the version's event time. */
 #define RESTATED_LABEL "sluice/restated"
+/* In the history of a copy of versions, and after its restore: this late version of an earlier release has counted
+ * since that commit timestamp. */
+#define LATE_SINCE_LABEL "sluice/counted"
 
 /* Smaller event times come from relative clocks, which start again and so do not tell the past from the present. */
 #define BACKDATED_ABSOLUTE_NS UINT64_C(10000000000000000)

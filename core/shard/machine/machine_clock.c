@@ -7,7 +7,7 @@
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_order.h"
 #include "core/shard/machine/machine_timing.h"
-#include "protocol/backup/restored_order.h"
+#include "core/versions/readings/order.h"
 
 #define CLOCK_FACT 'K'
 #define AHEAD_FACT 'A'
@@ -41,9 +41,9 @@ bool machine_may_hide_late(const struct machine *self)
            ((is_in_use && machine_may_have_late(self)) || self->restored.first != 0 || self->restored.cut != 0);
 }
 
-static void count_late(struct machine *self, const struct entry *entry, struct facts *facts)
+static void count_late(struct machine *self, const struct entry *entry, uint64_t since, struct facts *facts)
 {
-    self->late = (struct versions_late){.since = self->late.since ?: entry->time, .until = entry->time};
+    self->late = (struct versions_late){.since = MIN(self->late.since ?: since, since), .until = entry->time};
     facts__add(facts, &(char){LATE_FACT}, 1, &self->late, sizeof(self->late));
     versions_set_late(self->versions, self->late);
 }
@@ -51,11 +51,12 @@ static void count_late(struct machine *self, const struct entry *entry, struct f
 void machine__late_restore(struct machine *self, const struct entry *entry, const struct version *made, uint32_t count,
                            struct facts *facts)
 {
-    uint32_t flags = 0;
+    uint64_t since = UINT64_MAX;
     for (uint32_t i = 0; i < count; i++)
-        flags |= made[i].flags;
-    if (self->order == ORDER_COUNTS_LATE && (flags & VERSION_LATE) != 0)
-        count_late(self, entry, facts);
+        if ((made[i].flags & VERSION_LATE) != 0)
+            since = MIN(since, MIN(version_late_since(&made[i]) ?: entry->time, entry->time));
+    if (self->order == ORDER_COUNTS_LATE && since != UINT64_MAX)
+        count_late(self, entry, since, facts);
 }
 
 void machine__clock_apply(struct machine *self, const struct entry *entry, const struct wire_command *command,
@@ -66,7 +67,7 @@ void machine__clock_apply(struct machine *self, const struct entry *entry, const
     bool valid = wire_operation_next(command, &offset, &view);
     const enum machine_order order = valid ? order_named(&view) : ORDER_UNTRACKED;
     if (order == ORDER_COUNTS_LATE && machine_may_hide_late(self))
-        count_late(self, entry, facts);
+        count_late(self, entry, entry->time, facts);
     if (order != ORDER_UNTRACKED) {
         self->order = MAX(self->order, order);
         facts__add(facts, &(char){ORDER_FACT}, 1, &self->order, sizeof(self->order));

@@ -93,13 +93,14 @@ static enum sluice_status append_carried(struct page *page, const struct version
     return status;
 }
 
-static enum sluice_status append_ordered(struct page *page, const struct version *version, size_t size)
+static enum sluice_status append_ordered(struct page *page, const struct version *listed, size_t size)
 {
+    struct version version = *listed;
     uint32_t order;
-    enum sluice_status status = versions_order_of(page->replica->versions, version, true, &order);
+    enum sluice_status status = versions_listed_order(page->replica->versions, &version, &order);
     if (status == SLUICE_OK && page->carries && order != ORDER_AFTER && order != ORDER_TIED)
-        status = append_carried(page, version, size);
-    return status == SLUICE_OK && !page->more ? append_tagged(page, version, page->tag | order_tag(order)) : status;
+        status = append_carried(page, &version, size);
+    return status == SLUICE_OK && !page->more ? append_tagged(page, &version, page->tag | order_tag(order)) : status;
 }
 
 static bool page_visit(void *arg, const struct version *version)
@@ -171,7 +172,7 @@ static void page_end_walk(struct page *page, enum sluice_status status)
 }
 
 /* The version's value is corrupt. The page reports it as lost, ends before it, or fails. */
-static bool corrupt_visit(struct page *page, const struct version *version)
+static bool corrupt_visit(struct page *page, const struct version *version, versions_visit visit)
 {
     const uint64_t base = versions_damaged(page->replica->versions), revision = base != 0 ? base : version->revision;
     const bool lost = repair__lost(page->replica, revision);
@@ -179,7 +180,7 @@ static bool corrupt_visit(struct page *page, const struct version *version)
     if (lost && (page->flags & WIRE_FLAG_LOST) != 0) {
         struct version bare = *version;
         bare.flags |= VERSION_LOST;
-        return page_visit(page, &bare);
+        return visit(page, &bare);
     }
     page->more = page->body.size > 0 && (lost || page->waited);
     if (page->more)
@@ -241,19 +242,21 @@ static bool sparse_visit(void *arg, const struct version *version)
     if (seen && page->tags != NULL && page->status == SLUICE_OK)
         page->status = find_tag(page, version);
     if (page->status != SLUICE_OK)
-        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
+        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version, page_visit);
     if (!seen)
         return page_hide(page, version);
     if (!page->with_values)
         return page_visit(page, version);
     const bool backs_up = page->query->skips_purged && page->query->labels.size == 0;
-    page->status = backs_up && version_is_backdated(version)
-                       ? (page->replaced_only ? versions_held_value : versions_current_as)(replica->versions, version,
-                                                                                           true, &whole)
-                       : versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
-                                             version->version, true, &whole);
+    if (!backs_up || !version_is_backdated(version))
+        page->status = versions_by_version(replica->versions, (struct slice){version->key, version->key_size},
+                                           version->version, true, &whole);
+    else if (page->replaced_only)
+        page->status = versions_held_value(replica->versions, version, page->query->list.written_from, &whole);
+    else
+        page->status = versions_current_as(replica->versions, version, true, &whole);
     if (page->status != SLUICE_OK)
-        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version);
+        return page->status == SLUICE_CORRUPT && corrupt_visit(page, version, page_visit);
     if (page->corrections != NULL) { /* it may be marked as superseded */
         whole.content_type = version->content_type;
         whole.content_type_size = version->content_type_size;
@@ -278,6 +281,32 @@ static enum sluice_status visit_number(struct page *page, struct slice key, uint
     return page->status;
 }
 
+static bool row_visit(void *arg, const struct version *version)
+{
+    struct page *page = arg;
+    struct labeled_version late;
+    if ((version->flags & VERSION_LATE) != 0)
+        version = versions_label_late(page->replica->versions, version, &late);
+    page->status = append_tagged(page, version, order_tag(ORDER_UNKNOWN));
+    return page->status == SLUICE_OK;
+}
+
+/* Appends a backdated version of a tail, or reports it as lost. */
+static enum sluice_status append_row(struct page *page, struct slice key, uint64_t number)
+{
+    struct versions *versions = page->replica->versions;
+    struct version version;
+    enum sluice_status status = versions_by_version(versions, key, number, page->with_values, &version);
+    const bool is_corrupt = status == SLUICE_CORRUPT;
+    if (is_corrupt)
+        status = versions_by_version(versions, key, number, false, &version);
+    if (status != SLUICE_OK)
+        return status;
+    (void)(is_corrupt ? corrupt_visit(page, &version, row_visit) : row_visit(page, &version));
+    version_release(&version);
+    return page->status;
+}
+
 /* Appends a key's current value and the backdated versions after it, or none of them. NOT_FOUND: see
  * versions_find_tail. */
 static enum sluice_status append_tail(struct page *page, const struct version *latest)
@@ -291,21 +320,15 @@ static enum sluice_status append_tail(struct page *page, const struct version *l
     if (status == SLUICE_OK)
         status = visit_number(page, key, number);
     while (status == SLUICE_OK && !page->more && page->body.size > start && number++ < latest->version) {
-        struct version version;
-        status = versions_by_version(versions, key, number, page->with_values, &version);
-        if (status != SLUICE_OK)
-            break;
-        status = append_tagged(page, &version, order_tag(ORDER_UNKNOWN));
-        version_release(&version);
-        page->more = start > 0 && page->body.size > WIRE_PAGE_BYTES;
+        status = append_row(page, key, number);
+        page->more = page->more || (start > 0 && page->body.size > WIRE_PAGE_BYTES);
     }
     const bool too_large = page->body.size > WIRE_BODY_BYTES_MAX && !page->more;
     if (status != SLUICE_OK || page->more || too_large) {
         page->body.size = start;
         page->left = left;
     }
-    /* A corrupt row must not keep the current value out of the backup. */
-    return too_large || status == SLUICE_CORRUPT ? SLUICE_NOT_FOUND : status;
+    return too_large ? SLUICE_NOT_FOUND : status;
 }
 
 /* For listings by commit timestamp. */

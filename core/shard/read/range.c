@@ -82,26 +82,30 @@ static bool has_room(const struct range *self, const struct version *version)
     return self->left > 0 && (self->body.size == self->head || self->body.size + size <= WIRE_PAGE_BYTES);
 }
 
-/* Is the version outside its key's history, and not the key's state at the end of the range? `*replaced` is set if the
- * range has a later state of the key. */
-static bool is_stray(const struct range *self, const struct version *version, bool *replaced)
-{
-    struct versions *versions = self->replica->versions;
-    struct version last;
-    if (version->time > self->held_until || !gaps__only_held(versions, version))
-        return false;
-    if (versions_by_time(versions, (struct slice){version->key, version->key_size}, self->query->time_to, false,
-                         &last) != SLUICE_OK)
-        return true;
-    const bool stray = last.version != version->version;
-    version_release(&last);
-    *replaced = stray;
-    return stray;
-}
-
 static bool is_backup(const struct query *query)
 {
     return query->skips_purged && !query->range.skips_purged_later;
+}
+
+/* Is the version outside its key's history, and no part of the key's state at the end of the range? `*replaced` is set
+ * if a hold keeps it, and the range has a later state of the key. */
+static bool is_stray(const struct range *self, const struct version *version, bool *replaced)
+{
+    struct versions *versions = self->replica->versions;
+    const struct slice key = {version->key, version->key_size};
+    const bool is_early = version->time <= self->held_until;
+    struct version last;
+    if (!(is_early || (range_walks__backs_up(self->query) && version_ends_withdrawal(version))) ||
+        !gaps__only_held(versions, version))
+        return false;
+    if (versions_by_time(versions, key, self->query->time_to, false, &last) != SLUICE_OK)
+        return true;
+    struct held_value state = {.number = last.version};
+    if (version_is_backdated(&last) && versions_find_held(versions, &last, UINT64_MAX, &state) != SLUICE_OK)
+        state.number = last.version;
+    version_release(&last);
+    *replaced = is_early && version->version < state.number;
+    return version->version < state.number;
 }
 
 /* Backups and mirrors need every version as it is stored. Programs and earlier gateways make an incremental backup with
@@ -161,6 +165,7 @@ static enum sluice_status take_version(struct range *self, const struct version 
     bool held = false, repeated = false, superseded = false;
     char field[WIRE_STORED_TYPE_BYTES_MAX], purge_field[WIRE_STORED_TYPE_BYTES_MAX];
     struct version marked;
+    struct labeled_version late;
     enum sluice_status status = check_repeated(self, version, &repeated);
     if (status == SLUICE_OK && !repeated && !copies(self))
         status = superseded__check(&self->corrected, self->replica, self->query, version, &superseded);
@@ -181,6 +186,9 @@ static enum sluice_status take_version(struct range *self, const struct version 
         return status;
     if (stray && (!held || !self->query->range.with_held))
         return SLUICE_OK;
+    if ((version->flags & VERSION_LATE) != 0 && self->query->range.detail != RANGE_PLAIN &&
+        range_walks__backs_up(self->query))
+        version = versions_label_late(self->replica->versions, version, &late);
     if (self->query->range.detail == RANGE_ORIGINS && self->values) {
         marked = *version;
         version = &marked;
@@ -222,21 +230,51 @@ static enum sluice_status take_version(struct range *self, const struct version 
     return SLUICE_OK;
 }
 
-/* A backdated version that only a hold keeps stands for its key's state in a backup. */
+/* Is this spare the key's value at a hold on the withdrawal that follows it? */
+static enum sluice_status check_spare(struct versions *versions, const struct version *spare, bool *out)
+{
+    struct version next;
+    struct held_value held = {0};
+    enum sluice_status status =
+        versions_by_version(versions, (struct slice){spare->key, spare->key_size}, spare->version + 1, false, &next);
+    if (status != SLUICE_OK)
+        return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    if (version_is_backdated(&next))
+        status = versions_find_held(versions, &next, UINT64_MAX, &held);
+    version_release(&next);
+    *out = held.number == spare->version;
+    return status;
+}
+
+/* A restored store cannot look back across a gap. So a backup leaves out a backdated version that only a hold keeps,
+ * and has the value behind it instead, which is the spare if the current value is withdrawn. */
 static enum sluice_status take_state(struct range *self, const struct version *version, uint32_t number, bool ordered)
 {
     struct versions *versions = self->replica->versions;
-    struct version current;
-    const bool backs_up = self->query->range.with_held || (is_backup(self->query) && !self->query->cut.applies);
-    if (!backs_up || !version_is_backdated(version) || version->time > versions_cutoffs(versions, UINT64_MAX).time ||
-        !gaps__only_held(versions, version))
+    const struct slice key = {version->key, version->key_size};
+    struct held_value held = {0};
+    struct version value;
+    bool is_value = false;
+    if (!range_walks__backs_up(self->query) || !version_is_backdated(version) ||
+        version->time > versions_cutoffs(versions, UINT64_MAX).time || !gaps__only_held(versions, version))
         return take_version(self, version, number, ordered);
-    enum sluice_status status = versions_current_as(versions, version, self->values, &current);
+    enum sluice_status status = version_is_spare(version) ? check_spare(versions, version, &is_value) : SLUICE_OK;
+    if (status == SLUICE_OK && !is_value)
+        status = versions_find_held(versions, version, UINT64_MAX, &held);
+    if (status != SLUICE_OK)
+        return status;
+    /* The previous backup may have the spare as a backdated version, which then needs its withdrawal. */
+    if (!is_value && held.number != version->version)
+        return held.is_withdrawn ? take_version(self, version, number, ordered) : SLUICE_OK;
+    status = is_value ? versions_by_version(versions, key, version->version, self->values, &value)
+                      : versions_current_as(versions, version, self->values, &value);
+    if (status == SLUICE_OK && is_value)
+        status = version_reinstate(&value);
     self->corrupt = status == SLUICE_CORRUPT ? versions_damaged(versions) : 0;
     if (status != SLUICE_OK)
         return status;
-    status = take_version(self, current.version == version->version ? &current : version, number, ordered);
-    version_release(&current);
+    status = take_version(self, value.version == version->version ? &value : version, number, ordered);
+    version_release(&value);
     return status;
 }
 
@@ -280,6 +318,20 @@ static bool check_time(struct range *self, uint64_t time, bool ordered)
     return time >= self->query->time_from && time <= self->query->time_to && (ordered || self->unordered);
 }
 
+/* A lookup by time misses what a hold keeps behind a backdated version. */
+static enum sluice_status find_behind_hold(const struct range *self, struct version *out)
+{
+    struct versions *versions = self->replica->versions;
+    const struct entry *entry = &self->log.entry;
+    const struct slice key = {self->log.view.key, self->log.view.operation->key_size};
+    enum sluice_status status = versions_here(versions, key, 0, entry->time, out);
+    if (status != SLUICE_OK)
+        return status;
+    const uint64_t number = out->revision == entry->index && out->operation == self->skip ? out->version : 0;
+    version_release(out);
+    return number != 0 ? versions_by_version(versions, key, number, false, out) : SLUICE_GONE;
+}
+
 static enum sluice_status take_entry(struct range *self)
 {
     const struct entry_reader *log = &self->log;
@@ -304,6 +356,8 @@ static enum sluice_status take_entry(struct range *self)
             continue;
         status =
             repair__made(self->replica, &log->entry, log->command, view, self->skip, false, &version, &self->corrupt);
+        if (status == SLUICE_GONE && !self->restored && range_walks__backs_up(self->query))
+            status = find_behind_hold(self, &version);
         if (status == SLUICE_OK) {
             if (!asks_flag || read__labels_match(self->query, &version))
                 status = take_found(self, &version, in_order(self));

@@ -23,6 +23,11 @@ bool range_walks__wants_key(const struct query *query, bool internal, struct sli
            memcmp(key.data, query->key.data, query->key.size) == 0;
 }
 
+bool range_walks__backs_up(const struct query *query)
+{
+    return query->range.with_held || (query->skips_purged && !query->range.skips_purged_later && !query->cut.applies);
+}
+
 static bool wants_key(void *arg, struct slice key)
 {
     const struct range_walk *self = arg;
@@ -44,7 +49,7 @@ static bool is_same_text(struct slice a, struct slice b)
 static bool selects_the_same(const struct query *a, const struct query *b)
 {
     return a->values == b->values && a->range.restored == b->range.restored && is_same_text(a->key, b->key) &&
-           is_same_text(a->labels, b->labels) &&
+           is_same_text(a->labels, b->labels) && range_walks__backs_up(a) == range_walks__backs_up(b) &&
            memcmp(&a->range.filter, &b->range.filter, sizeof(a->range.filter)) == 0;
 }
 
@@ -114,6 +119,7 @@ static struct walk_options options_of(struct replica *replica, struct range_walk
                                  .late = restored || machine_may_have_late(replica->machine),
                                  .exact = range_filter_is_exact(&filter),
                                  .values = query->values,
+                                 .behind_holds = range_walks__backs_up(query),
                                  .rewind_max = RANGE_WALK_STEPS_MAX + WIRE_OPERATIONS_MAX,
                                  .budget = &replica->host->walk_budget,
                                  .wants_key = wants_key,

@@ -26,6 +26,8 @@ struct range_walk {
 
 /* May the range have versions of this key? `internal`: it may have the store's own. */
 bool range_walks__wants_key(const struct query *query, bool internal, struct slice key);
+/* A backup's range also has what holds keep behind backdated versions. */
+bool range_walks__backs_up(const struct query *query);
 /* A walk that is at or near the start of this page, or NULL. */
 struct range_walk *range_walks__find(struct replica *replica, const struct query *query, bool internal);
 /* In a step, for a page that starts at `revision`. NULL: read the log. */

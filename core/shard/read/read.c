@@ -14,6 +14,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/order.h"
+#include "protocol/backup/restored_losses.h"
 #include "protocol/event_time/progress.h"
 #include "protocol/lambda/waiting.h"
 #include "protocol/retained.h"
@@ -252,6 +253,15 @@ static bool is_missing_version(const struct query *query, const struct version *
     return asks_for_original && version_is_renumbered(found);
 }
 
+static bool is_missing_value(const struct query *query, const struct version *found)
+{
+    if ((found->flags & VERSION_RESTORED) == 0 || found->value_size != 0 ||
+        !(query->get.by_version || query->by_event_time))
+        return false;
+    const struct stored_type type = stored_type_read(found->content_type, found->content_type_size);
+    return type.type_size == strlen(RESTORED_LOST_TYPE) && memcmp(type.type, RESTORED_LOST_TYPE, type.type_size) == 0;
+}
+
 static enum sluice_status find_version(struct replica *self, const struct query *query, bool with_value,
                                        struct version *version)
 {
@@ -270,7 +280,8 @@ static enum sluice_status find_version(struct replica *self, const struct query 
     } else {
         status = versions_latest(self->versions, key, with_value, version);
     }
-    if (status == SLUICE_OK && (is_missing_time(self, query, version) || is_missing_version(query, version))) {
+    if (status == SLUICE_OK && (is_missing_time(self, query, version) || is_missing_version(query, version) ||
+                                is_missing_value(query, version))) {
         version_release(version);
         return SLUICE_GONE;
     }
@@ -291,6 +302,18 @@ bool read__refuse_foreign(struct replica *self, void *link, const struct wire_he
     return true;
 }
 
+/* A corrupt backdated version must not hide the current value behind it. */
+static enum sluice_status find_behind_corrupt(struct replica *self, const struct query *query, struct version *version)
+{
+    if (query->get.by_version || query->by_event_time || find_version(self, query, false, version) != SLUICE_OK)
+        return SLUICE_CORRUPT;
+    if ((version->flags & VERSION_TOMBSTONE) != 0)
+        return SLUICE_OK;
+    const uint64_t number = version->version;
+    version_release(version);
+    return versions_by_version(self->versions, query->key, number, true, version);
+}
+
 static void serve_get(struct replica *self, void *link, const struct wire_header *header, const struct query *query,
                       uint32_t tries)
 {
@@ -298,6 +321,8 @@ static void serve_get(struct replica *self, void *link, const struct wire_header
     const struct versions_manner part = {.offset = query->get.offset, .size = query->get.length};
     versions_read_as(self->versions, &part);
     enum sluice_status status = find_version(self, query, query->values, &version);
+    if (status == SLUICE_CORRUPT && query->values)
+        status = find_behind_corrupt(self, query, &version);
     versions_read_as(self->versions, NULL);
     if (status == SLUICE_AGAIN) {
         read__wait_for_value(self, link, header, query, tries);

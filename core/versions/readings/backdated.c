@@ -4,14 +4,16 @@
 
 #include "core/base/panic.h"
 #include "core/versions/readings/corrections.h"
+#include "core/versions/retention.h"
 #include "core/versions/versions__.h"
 
-const struct version *backdated__label(const struct version *version, struct labeled_version *scratch)
+const struct version *version_with_mark(const struct version *version, const char *name, uint64_t value,
+                                        struct labeled_version *scratch)
 {
     struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
     struct stored_labels labels;
     if (stored_labels_read(type.labels, type.labels_size, &labels) != NULL ||
-        !labels_add_name(&labels, BACKDATED_LABEL)) /* it has the label already */
+        !labels_add_number(&labels, name, value)) /* it has the label already */
         return version;
     type.labels = labels.text;
     type.labels_size = labels.size;
@@ -113,9 +115,9 @@ enum sluice_status versions_to_current(struct versions *self, struct slice key, 
     return status;
 }
 
-/* Relabels a backdated reading that has become the current value. On failure, `version` is released. */
-static enum sluice_status mark_reinstated(struct version *version)
+enum sluice_status version_reinstate(struct version *version)
 {
+    version->flags &= ~VERSION_BACKDATED;
     struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
     struct stored_labels labels;
     if (!labels_mark(type.labels, type.labels_size, REINSTATED_LABEL, 0, &labels))
@@ -143,12 +145,11 @@ static enum sluice_status take_place(const struct version *backdated, struct ver
     if (large_find(out->content_type, out->content_type_size) != NULL)
         return SLUICE_OK;
     const bool remains = out->version != backdated->version && version_is_backdated(out);
-    out->flags &= remains ? ~VERSION_BACKDATED : UINT32_MAX;
     out->version = backdated->version;
     out->time = backdated->time;
     out->revision = backdated->revision;
     out->operation = backdated->operation;
-    return remains ? mark_reinstated(out) : SLUICE_OK;
+    return remains ? version_reinstate(out) : SLUICE_OK;
 }
 
 enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
@@ -159,17 +160,58 @@ enum sluice_status versions_current_as(struct versions *self, const struct versi
     return status == SLUICE_OK ? take_place(backdated, out) : status;
 }
 
-enum sluice_status versions_held_value(struct versions *self, const struct version *backdated, bool with_value,
-                                       struct version *out)
+/* `*out` is the number of the spare before this withdrawal, unless a hold needs the spare to stay backdated. */
+static enum sluice_status find_spare(struct versions *self, const struct version *withdrawal, uint64_t *out)
+{
+    struct withdrawn_range range;
+    struct version spare;
+    if (!type_withdraws(withdrawal->content_type, withdrawal->content_type_size, &range))
+        return SLUICE_OK;
+    const struct slice key = {withdrawal->key, withdrawal->key_size};
+    const enum sluice_status status = versions_by_version(self, key, withdrawal->version - 1, false, &spare);
+    if (status != SLUICE_OK)
+        return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    if (version_is_spare(&spare) && !withdrawn_range_has(range, spare.object_time) &&
+        !retention__holds_between(&self->retention, spare.time, withdrawal->time))
+        *out = spare.version;
+    version_release(&spare);
+    return SLUICE_OK;
+}
+
+enum sluice_status versions_find_held(struct versions *self, const struct version *backdated, uint64_t from,
+                                      struct held_value *out)
 {
     const struct slice key = {backdated->key, backdated->key_size};
-    enum sluice_status status = versions_current(self, key, backdated->version, false, out);
+    struct version version;
+    enum sluice_status status = versions_current(self, key, backdated->version, false, &version);
     if (status != SLUICE_OK)
         return status;
-    const uint64_t current = out->version;
-    version_release(out);
-    status = find_shown(self, key, backdated, with_value, true, out);
-    return status == SLUICE_OK && out->version != current ? take_place(backdated, out) : status;
+    *out = (struct held_value){.number = version.version};
+    version_release(&version);
+    status = find_shown(self, key, backdated, false, false, &version);
+    if (status != SLUICE_OK) { /* a hold has kept no reading, which must not fail every backup */
+        out->number = backdated->version;
+        return status == SLUICE_GONE ? SLUICE_OK : status;
+    }
+    out->is_withdrawn = version.version != out->number;
+    const bool fits = version.time >= from && version.time <= backdated->time;
+    if (out->is_withdrawn)
+        out->number = fits ? version.version : backdated->version;
+    version_release(&version);
+    return out->is_withdrawn && !fits ? find_spare(self, backdated, &out->number) : SLUICE_OK;
+}
+
+enum sluice_status versions_held_value(struct versions *self, const struct version *backdated, uint64_t from,
+                                       struct version *out)
+{
+    struct held_value held;
+    enum sluice_status status = versions_find_held(self, backdated, from, &held);
+    if (status != SLUICE_OK)
+        return status;
+    if (held.number == backdated->version)
+        return versions_current_as(self, backdated, true, out);
+    status = versions_by_version(self, (struct slice){backdated->key, backdated->key_size}, held.number, true, out);
+    return status == SLUICE_OK && version_is_backdated(out) ? version_reinstate(out) : status;
 }
 
 /* --- Repetitions --- */

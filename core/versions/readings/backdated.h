@@ -38,12 +38,15 @@ struct labeled_version {
     struct version version;
     char type[WIRE_STORED_TYPE_BYTES_MAX];
 };
-const struct version *backdated__label(const struct version *version, struct labeled_version *scratch);
+/* The version with that label, which is empty for the value 0. The result borrows from `version` and `scratch`. */
+const struct version *version_with_mark(const struct version *version, const char *name, uint64_t value,
+                                        struct labeled_version *scratch);
 
 /* The version as readers see it, with VERSION_BACKDATED as a label. The result borrows from both arguments. */
 static inline const struct version *version_labeled(const struct version *version, struct labeled_version *scratch)
 {
-    return (version->flags & VERSION_BACKDATED) == 0 ? version : backdated__label(version, scratch);
+    return (version->flags & VERSION_BACKDATED) == 0 ? version
+                                                     : version_with_mark(version, BACKDATED_LABEL, 0, scratch);
 }
 
 /* The key's current value while version `number` was its latest: the last one up to there that is not backdated, or
@@ -57,14 +60,22 @@ enum sluice_status versions_shown(struct versions *self, struct slice key, const
 /* Replaces a version that has been read by what reads show. On failure, `version` is released. */
 enum sluice_status versions_to_current(struct versions *self, struct slice key, bool with_value,
                                        struct version *version) SLUICE_MUST_CHECK;
-/* What a backup stores for a backdated version that stands for its key's state, where versions_find_tail does not
- * apply: the current value, under that version's
- * number, from which the next incremental backup continues. A large value keeps its own number. */
+/* Relabels a backdated reading that has become the current value. On failure, `version` is released. */
+enum sluice_status version_reinstate(struct version *version) SLUICE_MUST_CHECK;
+/* What reads show, under the backdated version's number and commit timestamp. A large value keeps its own. */
 enum sluice_status versions_current_as(struct versions *self, const struct version *backdated, bool with_value,
                                        struct version *out) SLUICE_MUST_CHECK;
-/* The same at a hold, if a later version follows in the backup. The value keeps its own number, unless it stands for a
- * withdrawn one, which an earlier hold may keep. */
-enum sluice_status versions_held_value(struct versions *self, const struct version *backdated, bool with_value,
+
+/* The version that a copy of versions has as the key's value at a hold, whose latest version is backdated. */
+struct held_value {
+    uint64_t number;   /* that of the backdated version itself: no earlier one can be it; see versions_current_as */
+    bool is_withdrawn; /* the current value is, so this is the remaining reading or the withdrawal's spare */
+};
+/* The copy may have versions of the key from before `from`, so an earlier reading cannot replace a withdrawn value. */
+enum sluice_status versions_find_held(struct versions *self, const struct version *backdated, uint64_t from,
+                                      struct held_value *out) SLUICE_MUST_CHECK;
+/* That version with its value, which is not backdated. */
+enum sluice_status versions_held_value(struct versions *self, const struct version *backdated, uint64_t from,
                                        struct version *out) SLUICE_MUST_CHECK;
 /* Has the key's current value this event time? It costs less than versions_current during a long import. */
 enum sluice_status versions_current_is_at(struct versions *self, struct slice key, uint64_t time,

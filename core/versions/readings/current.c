@@ -39,15 +39,20 @@ static bool step_back(void *arg, const struct version *version)
 
 static enum sluice_status walk_back(struct versions *self, struct slice key, struct walk *walk)
 {
-    const struct versions_span span = {.version_to = walk->number - 1, .time_to = UINT64_MAX, .descending = true};
+    /* A history lacks the versions that only holds keep in memory, and those before a gap that are not stored yet. */
+    const struct hot_object *object = hot_find(&self->hot, key);
+    const bool has_asides = object != NULL && hot_aside_at(object, UINT64_MAX) != NULL;
+    const struct versions_span span = {.version_from = has_asides ? object->first : 0,
+                                       .version_to = walk->number - 1,
+                                       .time_to = UINT64_MAX,
+                                       .descending = true};
     enum sluice_status status = versions__history(self, key, &span, step_back, walk);
-    /* A history in memory lacks the versions that only holds keep. */
-    while (status == SLUICE_OK && !walk->ended && self->cold == NULL) {
+    while (status == SLUICE_OK && !walk->ended && (self->cold == NULL || has_asides)) {
         struct version earlier;
         status = versions__by_time(self, key, walk->time - 1, false, &earlier);
         if (status != SLUICE_OK)
             return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
-        walk->place.after_gap = true;
+        walk->place.after_gap |= self->cold == NULL;
         (void)step_back(walk, &earlier);
         version_release(&earlier);
     }

@@ -37,23 +37,23 @@ static uint32_t class_of(uint64_t lead)
 }
 
 /* A version that only a hold keeps is not on its key's event clock, but its flags still bound the earlier ones. */
-static enum sluice_status reach_of(struct versions *self, const struct version *version, uint64_t until,
+static enum sluice_status reach_of(struct versions *self, const struct version *version, uint64_t until, bool in_cut,
                                    struct order_reach *out)
 {
     const struct slice key = {version->key, version->key_size};
-    const enum sluice_status status = order__reach(self, key, until, version->time, out);
+    const enum sluice_status status = order__reach(self, key, until, version->time, in_cut, out);
     if (!is_unavailable(status))
         return status;
     *out = (struct order_reach){.gone = retention__dropped_until(self, version, until)};
     return SLUICE_OK;
 }
 
-static enum sluice_status search(struct versions *self, const struct version *version, uint32_t *out)
+static enum sluice_status search(struct versions *self, const struct version *version, bool in_cut, uint32_t *out)
 {
     const uint64_t own = MAX(version->time, version->object_time);
     struct order_reach all;
     struct order_reach near;
-    enum sluice_status status = reach_of(self, version, UINT64_MAX, &all);
+    enum sluice_status status = reach_of(self, version, UINT64_MAX, in_cut, &all);
     if (status != SLUICE_OK)
         return status;
     const uint64_t highest = MAX(all.time, all.gone);
@@ -66,13 +66,14 @@ static enum sluice_status search(struct versions *self, const struct version *ve
     if (highest <= own || (all.number == 0 && version_ahead_class(version->flags) == 0))
         return SLUICE_OK;
     const uint32_t class = class_of(highest - version->time);
-    status = reach_of(self, version, version->time + (UINT64_C(1) << class) - 1, &near);
+    status = reach_of(self, version, version->time + (UINT64_C(1) << class) - 1, in_cut, &near);
     if (status == SLUICE_OK)
         *out = class | (MAX(near.time, near.gone) > own ? ORDER_NEAR : 0);
     return status;
 }
 
-enum sluice_status versions_order_of(struct versions *self, const struct version *version, bool is_first, uint32_t *out)
+static enum sluice_status order_of(struct versions *self, const struct version *version, bool is_first, bool in_cut,
+                                   uint32_t *out)
 {
     const bool timed = (version->flags & VERSION_OBJECT_TIME) != 0;
     *out = ORDER_UNKNOWN;
@@ -87,8 +88,68 @@ enum sluice_status versions_order_of(struct versions *self, const struct version
         *out = (version->flags & VERSION_TIED) != 0 ? ORDER_TIED : ORDER_AFTER;
         return SLUICE_OK;
     }
-    return is_first ? search(self, version, out) : SLUICE_OK;
+    return is_first ? search(self, version, in_cut, out) : SLUICE_OK;
 }
+
+enum sluice_status versions_order_of(struct versions *self, const struct version *version, bool is_first, uint32_t *out)
+{
+    return order_of(self, version, is_first, false, out);
+}
+
+/* --- Late versions --- */
+
+/* A version's flags of order ignore the late ones before it. */
+static enum sluice_status check_order(struct versions *self, struct version *version)
+{
+    const struct slice key = {version->key, version->key_size};
+    struct order_reach last;
+    uint32_t ties = 0;
+    enum sluice_status status = order__reach(self, key, UINT64_MAX, version->time, true, &last);
+    if (status == SLUICE_OK && last.time > version->object_time)
+        version->flags &= ~(VERSION_IN_ORDER | VERSION_TIED);
+    else if (status == SLUICE_OK)
+        status = ties__walk(self, key, version->object_time, 2, &ties);
+    version->flags |= ties > 1 ? VERSION_TIED : 0;
+    return status;
+}
+
+/* Gives a version the flags that it would have if the late versions that count had never been late. */
+static enum sluice_status count_late(struct versions *self, struct version *version)
+{
+    enum sluice_status status = SLUICE_OK;
+    bool is_hidden = (version->flags & VERSION_TOMBSTONE) != 0 && version->object_time == WITHDRAWAL_TIME;
+    if (version->object_time >= self->late.until || is_hidden)
+        return SLUICE_OK;
+    if ((version->flags & VERSION_LATE) != 0) {
+        status = versions_imported_again(self, version, UINT64_MAX, &is_hidden);
+        version->flags &= is_hidden ? UINT32_MAX : ~(VERSION_LATE | VERSION_IN_ORDER | VERSION_TIED);
+    } else if ((version->flags & VERSION_OBJECT_TIME) != 0 && version_is_in_order(version->flags)) {
+        status = check_order(self, version);
+    }
+    if (!is_unavailable(status))
+        return status;
+    return versions_deferred(self) ? SLUICE_AGAIN : SLUICE_OK;
+}
+
+enum sluice_status versions_listed_order(struct versions *self, struct version *version, uint32_t *out)
+{
+    const enum sluice_status status = count_late(self, version);
+    return status == SLUICE_OK ? order_of(self, version, true, true, out) : status;
+}
+
+const struct version *versions_label_late(const struct versions *self, const struct version *late,
+                                          struct labeled_version *scratch)
+{
+    return self->late.since != 0 ? version_with_mark(late, LATE_SINCE_LABEL, self->late.since, scratch) : late;
+}
+
+uint64_t version_late_since(const struct version *late)
+{
+    const struct stored_type type = stored_type_read(late->content_type, late->content_type_size);
+    return labels_number(type.labels, type.labels_size, LATE_SINCE_LABEL);
+}
+
+/* --- Restores --- */
 
 enum sluice_status versions_restore_order(struct versions *self, const struct version *latest, struct version *next,
                                           bool tied)
@@ -159,7 +220,7 @@ static enum sluice_status find_carried(struct versions *self, const struct versi
 {
     const struct slice key = {listed->key, listed->key_size};
     struct order_reach last;
-    enum sluice_status status = order__reach(self, key, UINT64_MAX, listed->time, &last);
+    enum sluice_status status = order__reach(self, key, UINT64_MAX, listed->time, true, &last);
     if (status != SLUICE_OK)
         return status;
     /* A reading in the future says nothing about the present. The listed version's order covers that case. */
@@ -174,14 +235,16 @@ static enum sluice_status find_carried(struct versions *self, const struct versi
     status = versions_by_version(self, key, last.number, true, &out->version);
     if (status != SLUICE_OK)
         return status;
+    status = count_late(self, &out->version);
     const uint32_t flags = out->version.flags;
     const bool is_alone =
         (flags & VERSION_OBJECT_TIME) == 0 || (version_is_in_order(flags) && (flags & VERSION_TIED) == 0);
     out->order = is_alone ? ORDER_AFTER : ORDER_TIED;
-    if (fits(&out->version, listed) && (last.number == replaced.version || renumber(out, &replaced)))
+    if (status == SLUICE_OK && fits(&out->version, listed) &&
+        (last.number == replaced.version || renumber(out, &replaced)))
         return SLUICE_OK;
     version_release(&out->version);
-    return SLUICE_NOT_FOUND;
+    return status == SLUICE_OK ? SLUICE_NOT_FOUND : status;
 }
 
 enum sluice_status versions_find_carried(struct versions *self, const struct version *listed, uint64_t at,
@@ -245,7 +308,13 @@ enum sluice_status versions_cut_for_numbers(struct versions *self, const struct 
     enum sluice_status status = version_is_backdated(latest) ? versions_find_tail(self, latest, &first) : SLUICE_OK;
     if (status != SLUICE_NOT_FOUND)
         return status;
-    status = versions_shown(self, (struct slice){latest->key, latest->key_size}, latest, false, &current);
+    const struct slice key = {latest->key, latest->key_size};
+    status = versions_shown(self, key, latest, false, &current);
+    /* Once retention has removed the remaining reading, its reinstatement stands for it. */
+    if (status == SLUICE_OK && current.version > latest->version) {
+        version_release(&current);
+        status = versions_current(self, key, latest->version, false, &current);
+    }
     if (status == SLUICE_OK) {
         *out = current.version != latest->version ? current.time : cut;
         version_release(&current);
@@ -268,7 +337,7 @@ static enum sluice_status find_bound(struct versions *self, const struct version
 {
     struct carried carried;
     uint32_t order;
-    enum sluice_status status = versions_order_of(self, listed, true, &order);
+    enum sluice_status status = order_of(self, listed, true, true, &order);
     if (status != SLUICE_OK || order == ORDER_AFTER || order == ORDER_TIED) {
         *out = is_reading(listed) ? listed->object_time : 0;
         return status;
@@ -291,7 +360,7 @@ static enum sluice_status find_cut(struct versions *self, const struct version *
     struct order_reach present;
     struct version other;
     uint64_t bound;
-    enum sluice_status status = order__reach(self, key, at, at, &present);
+    enum sluice_status status = order__reach(self, key, at, at, true, &present);
     if (status != SLUICE_OK || present.time < present.gone || (present.number == 0 && present.time != 0))
         return status;
     status = versions_by_version(self, key, listed->version - 1, false, &other);
@@ -315,18 +384,20 @@ static enum sluice_status find_cut(struct versions *self, const struct version *
 enum sluice_status versions_cut_for_readings(struct versions *self, const struct version *latest, uint64_t cut,
                                              uint64_t at, uint64_t *out)
 {
-    struct version current;
-    enum sluice_status status;
-    const bool in_order = (latest->flags & VERSION_OBJECT_TIME) == 0 || version_is_in_order(latest->flags);
+    struct version listed = *latest;
+    const bool is_backdated = version_is_backdated(latest);
     *out = cut;
-    if (latest->version == 1 ||
-        (cut == at && in_order && is_reading(latest) && !version_is_backdated(latest) && latest->object_time <= at))
+    if (latest->version == 1)
         return SLUICE_OK;
-    if (!version_is_backdated(latest)) {
-        status = find_cut(self, latest, at, out);
-    } else if ((status = versions_current_as(self, latest, false, &current)) == SLUICE_OK) {
-        status = find_cut(self, &current, at, out);
-        version_release(&current);
+    enum sluice_status status = is_backdated ? versions_current_as(self, latest, false, &listed) : SLUICE_OK;
+    if (status == SLUICE_OK) {
+        status = count_late(self, &listed);
+        const bool in_order = (listed.flags & VERSION_OBJECT_TIME) == 0 || version_is_in_order(listed.flags);
+        if (status == SLUICE_OK &&
+            (cut != at || !in_order || !is_reading(&listed) || is_backdated || listed.object_time > at))
+            status = find_cut(self, &listed, at, out);
+        if (is_backdated)
+            version_release(&listed);
     }
     if (!is_unavailable(status))
         return status;

@@ -2,13 +2,21 @@
 #ifndef VERSIONS_READINGS_ORDER_H
 #define VERSIONS_READINGS_ORDER_H
 
-#include "core/versions/versions.h"
+#include "core/versions/readings/backdated.h"
 #include "protocol/backup/restored_order.h"
 
 /* The order of a version that a backup has read. Its flags usually give it. Otherwise this searches the event-time
  * index if `is_first`, which says that the backup may lack the version before it. */
 enum sluice_status versions_order_of(struct versions *self, const struct version *version, bool is_first,
                                      uint32_t *out) SLUICE_MUST_CHECK;
+/* The same for a version of a cut, in which the late versions that count are ordinary readings. Updates its flags. */
+enum sluice_status versions_listed_order(struct versions *self, struct version *version,
+                                         uint32_t *out) SLUICE_MUST_CHECK;
+/* A late version for a backup's history: with LATE_SINCE_LABEL if it counts. The result borrows from the arguments. */
+const struct version *versions_label_late(const struct versions *self, const struct version *late,
+                                          struct labeled_version *scratch);
+/* The time in that label; 0: it has none. */
+uint64_t version_late_since(const struct version *late);
 /* For a restored version that was in order at its source, and is about to follow `latest` (number 0: there is none).
  * Adds VERSION_IN_ORDER unless a stored version contradicts it, or VERSION_REIMPORTED if the key has no reading. */
 enum sluice_status versions_restore_order(struct versions *self, const struct version *latest, struct version *next,
@@ -50,7 +58,8 @@ struct order_reach {
     uint64_t time;   /* no retained reading is later */
     uint64_t gone;   /* no removed reading is later */
 };
-enum sluice_status order__reach(struct versions *self, struct slice key, uint64_t until, uint64_t known,
+/* `late`: with the late versions, if they count now. */
+enum sluice_status order__reach(struct versions *self, struct slice key, uint64_t until, uint64_t known, bool late,
                                 struct order_reach *out) SLUICE_MUST_CHECK;
 
 #endif

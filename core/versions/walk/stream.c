@@ -72,7 +72,7 @@ enum sluice_status walk__check_kept(struct index_walk *self, const struct walk_r
     if (status != SLUICE_OK || (version->version >= row->stream->kept && (version->flags & VERSION_TOMBSTONE) == 0))
         return status;
     /* The same lookups as for an operation of the log. */
-    status = (version->flags & VERSION_RESTORED) != 0
+    status = (version->flags & VERSION_RESTORED) != 0 || self->options.behind_holds
                  ? versions_by_version(self->versions, key_of(row->stream), version->version, false, &found)
                  : versions_by_time(self->versions, key_of(row->stream), version->time, false, &found);
     if (status != SLUICE_OK)

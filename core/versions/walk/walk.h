@@ -22,6 +22,7 @@ struct walk_options {
     bool exact;                      /* each prefix is a whole key */
     bool latest;                     /* only each key's latest version */
     bool values;                     /* with the values that the index has */
+    bool behind_holds;               /* also what holds keep behind backdated versions */
     uint32_t rewind_max;             /* passed versions that it keeps for index_walk_rewind */
     struct walk_budget *budget;      /* outlives the walk; NULL: a small one of its own */
     /* Their results must not change. NULL: all. */

@@ -6,6 +6,7 @@
 #include "gateway/service/backup/archive__.h"
 #include "protocol/backup/restored_losses.h"
 #include "protocol/backup/restored_order.h"
+#include "protocol/event_time/backdated.h"
 #include "protocol/lambda/restored.h"
 #include "protocol/large.h"
 #include "protocol/map/shared_pools.h"
@@ -56,20 +57,23 @@ void archive__note_unreadable(struct archive_writer *self, const struct sluice_o
 }
 
 /* A delete takes the place of a lost value. The key's other versions keep their numbers, and no read of the restored
- * store gets an older value instead. */
+ * store gets an older value instead. A backdated version must not end the current value, so it stays one. */
 static struct sluice_object placeholder_of(const struct sluice_object *lost)
 {
     static const char label[] = "unreadable=true\n";
+    const bool is_backdated = labels_backdated(lost->labels, lost->labels_size);
+    const char *type = is_backdated ? RESTORED_LOST_TYPE : "";
     return (struct sluice_object){.key = lost->key,
                                   .key_size = lost->key_size,
-                                  .content_type = "",
+                                  .content_type = type,
+                                  .content_type_size = strlen(type),
                                   .version = lost->version,
                                   .time_ns = lost->time_ns,
                                   .object_time_ns = lost->object_time_ns,
-                                  .deleted = true,
+                                  .deleted = !is_backdated,
                                   .late = lost->late,
-                                  .labels = label,
-                                  .labels_size = sizeof(label) - 1};
+                                  .labels = is_backdated ? lost->labels : label,
+                                  .labels_size = is_backdated ? lost->labels_size : sizeof(label) - 1};
 }
 
 uint64_t archive__tag(const struct plan *plan, const struct sluice_object *object)

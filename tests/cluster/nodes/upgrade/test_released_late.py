@@ -127,10 +127,32 @@ def test_they_count_after_a_backup_of_the_upgraded_store(kind: tuple[str, ...], 
         with sluice.Client(source.url, timeout=60) as client:
             check_counted(client, before)
             client.put_many([("farm/b", 6, at(6))])  # restates the late value
+            tied = client.put("farm/a", 10, event_time=at(1)).time_ns
+            client.put("farm/a", 6, event_time=at(6))
+            past = [(total(client, "farm/a", at=each), values(client, "farm/a", known=each)) for each in (before, tied - 1, tied)]
         source.cli("backup", *kind, tmp_path)
         target.cli("restore", tmp_path)
         with sluice.Client(target.url, timeout=60) as client:
-            assert (total(client, "farm/a"), total(client, "farm/b")) == ((6, 15), (2, 13))
+            assert (total(client, "farm/a"), total(client, "farm/b")) == ((8, 31), (2, 13))
+            assert [(total(client, "farm/a", at=each), values(client, "farm/a", known=each)) for each in (before, tied - 1, tied)] == past
+
+
+def test_a_copy_without_history_has_the_last_reading_even_if_it_was_late(tmp_path: pathlib.Path) -> None:
+    with held(Empty(nodes=1)) as source, Empty(nodes=1) as target:
+        record(source)
+        for key, seconds in {"farm/falling": [7, 2, 3], "farm/rising": [2, 7], "farm/overtaken": [7, 2, 3]}.items():
+            assert all(put(source, key, second, at(second))["late"] for second in seconds)
+        upgrade(source)
+        with sluice.Client(source.url, timeout=60) as client:
+            wait_for(lambda: values(client, "farm/b") == [7], what="the late readings do not count")
+        put(source, "farm/overtaken", 5, at(5))
+        source.cli("backup", "--no-history", tmp_path)
+        target.cli("restore", tmp_path)
+        for key in "farm/a", "farm/b", "farm/falling", "farm/rising", "farm/overtaken":
+            for second in range(9):
+                expected, found = (each.http().get(key, f"?clock=event&at={at(second)}") for each in (source, target))
+                assert (found.status == 410 and second < 7) or (found.status, found.status == 200 and found.body) == (expected.status, expected.status == 200 and expected.body), (key, second)
+            assert target.http().get(key).body == source.http().get(key).body
 
 
 def test_imports_corrections_and_withdrawals_treat_them_like_other_readings() -> None:

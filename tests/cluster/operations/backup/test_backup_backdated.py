@@ -1,11 +1,16 @@
-"""A backup without history gives a key's current value and the backdated versions after it their own numbers."""
+"""A copy of versions gives current values, held ones and the backdated versions after them their own numbers."""
 
+import random
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from backup_tools import Store
+from corruption import corrupt_value
+from history_kit import restart
 from large_kit import content
+from sluice_cli import AS_COPY
+from waiting import wait_for
 
 import sluice
 
@@ -109,3 +114,72 @@ def test_so_does_the_value_at_a_hold(tmp_path):
         target.works("restore", tmp_path)
         same(target, source, "a", *(f"?at={each}" for each in holds))
         assert read(target, "a", "?version=3") == read(target, "a", "?version=4") == 410
+
+
+def hold(store, name, *at):
+    store.works("hold", "put", name, *(["--at", *at] if at else []))
+    return store.client.call("GET", f"/v1/holds/{name}").json["at_ns"]
+
+
+def withdraw_current(store, key):
+    """Returns the withdrawal's commit timestamp, at which its reinstatement does not exist yet."""
+    store.works("withdraw", key, "--from", "-90m", "--to", "-30m")
+    versions = store.client.call("GET", f"/v1/history/{key}").json["versions"]
+    return next(each["time_ns"] for each in versions if "sluice/withdraws" in each.get("labels", {}))
+
+
+@pytest.mark.parametrize("kind", ["persistent", *(pytest.param(each, marks=pytest.mark.long) for each in ("cold", "volatile"))])
+def test_a_held_value_keeps_its_number_across_gaps_and_withdrawals(tmp_path, kind):
+    keys = ["meter/gap", "meter/twice", "meter/withdrawn", "meter/both"]
+    with Store(options=("--history-ms-min", "200")) as source:
+        source.put_pool("meter", shards=1, kind="volatile" if kind == "volatile" else "persistent")
+        for key in keys[1::2]:
+            put(source, key, b"remains", 2)
+            put(source, key, b"first", 1)
+        holds = [hold(source, "first")]
+        for key in keys[::2]:
+            put(source, key, b"remains", 2)
+            put(source, key, b"second", 1)
+        for number in range(12):
+            put(source, keys[number % 4], b"old %d" % number, 10 + number)
+        holds += [hold(source, key[6:], withdraw_current(source, key)) for key in keys[2:]]
+        for number in range(12):
+            put(source, keys[number % 4], b"new %d" % number, 0)
+        numbers = {(key, number): read(source, key, f"?version={number}") for key in keys for number in range(1, 13)}
+        held = {(key, at): read(source, key, f"?at={at}") for key in keys for at in holds}
+
+        def check(*options, exact=keys[:2]):
+            folder = tmp_path / str(len(list(tmp_path.iterdir())))
+            source.backup(*options, folder)
+            with Store() as target:
+                target.works("restore", folder)
+                for (key, number), expected in numbers.items():
+                    assert read(target, key, f"?version={number}") in (expected, 410), (options, key, number)
+                for (key, at), expected in held.items():
+                    found = read(target, key, f"?at={at}")
+                    # The remaining reading may be its spare, as in a store whose retention has removed the original.
+                    assert found == expected or (key not in exact and found not in (404, 410) and found[0] == expected[0] and found == numbers[key, int(found[1])]), (options, key, at, found, expected)
+                for key in keys:
+                    same(target, source, key)
+
+        check("--no-history", exact=keys[:3])
+        source.works("pool", "set", "--yes", "meter", "--policy", '{"retention": {"count": 1}}')
+        wait_for(lambda: read(source, "meter/both", "?version=9") == 410, what="retention removes nothing")
+        if kind == "cold":
+            restart(source)
+        check(AS_COPY)
+        check("--no-history")
+
+
+def test_a_corrupt_backdated_row_costs_only_itself(tmp_path):
+    value = random.Random(1).randbytes(5000)
+    with Store() as source:
+        for each, hours_ago in (b"replaced", 2), (b"current", 1), (b"old", 10), (value, 11):
+            put(source, "a", each, hours_ago)
+        corrupt_value(source, value)
+        for option in "--no-history", AS_COPY:
+            assert 'version 4 of "a"' in source.fails("backup", option, tmp_path / option)
+            with Store() as target:
+                assert 'version 4 of "a"' in target.fails("restore", tmp_path / option)
+                same(target, source, "a", "?version=2", "?version=3", f"?clock=object&at={time.time_ns()}")
+                assert read(target, "a", "?version=4") == read(target, "a", f"?clock=object&at={time.time_ns() - 21 * HOUR // 2}") == 410
