@@ -211,7 +211,8 @@ struct host__clocks {
 struct image__host {
     struct image__reader *readers;
     struct image__loaded *loaded;
-    struct map_image restore; /* by the map of `map_epoch`, which the groups have followed */
+    struct map_image restore;    /* by the map of `map_epoch`, which the groups have followed */
+    struct timeline_span copied; /* from a restored copy of versions to the end of its restore; 0 and 0: none */
     uint64_t map_epoch;
     uint64_t wiped_since; /* the restore for which this process has erased its shards */
     /* How far the search for users' versions has come. */
@@ -355,6 +356,9 @@ void clock__begin(struct host *self);
 uint64_t clock__before(struct host *self, uint64_t age_ns);
 /* The timeline by which that is measured. */
 void clock__timeline(const struct host *self, struct timeline *out);
+/* Both for the age of history, to which the time before the restore of a copy of versions is downtime too. */
+uint64_t clock__history_before(struct host *self, uint64_t age_ns);
+void clock__history_timeline(const struct host *self, struct timeline *out);
 bool clock__skewed(const struct host *self);
 /* May a client's request move the hybrid logical clock to `time`? */
 bool clock__may_reach(struct host *self, uint64_t time);

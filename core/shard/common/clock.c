@@ -75,6 +75,28 @@ uint64_t clock__before(struct host *self, uint64_t age_ns)
     return timeline_before(&timeline, now, age_ns);
 }
 
+void clock__history_timeline(const struct host *self, struct timeline *out)
+{
+    const struct timeline_span copied = self->image.copied;
+    clock__timeline(self, out);
+    if (copied.from == 0)
+        return;
+    const struct timeline own = *out;
+    out->count = 0;
+    timeline_add(out, copied.from, copied.from);
+    timeline_add_from(out, &own, copied.to);
+}
+
+uint64_t clock__history_before(struct host *self, uint64_t age_ns)
+{
+    if (self->image.copied.from == 0)
+        return clock__before(self, age_ns);
+    const uint64_t now = clock__read(self);
+    struct timeline timeline;
+    clock__history_timeline(self, &timeline);
+    return timeline_before(&timeline, now, age_ns);
+}
+
 bool clock__skewed(const struct host *self)
 {
     return self->clocks.steady.state == STEADY_SKEWED;

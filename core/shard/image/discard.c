@@ -43,7 +43,10 @@ bool image_follow(struct host *self, const struct map *map)
 {
     const bool loading = map->image.phase == MAP_IMAGE_LOADING;
     enum sluice_status status = self->image.map_epoch == 0 ? group__forget_ignored(self) : SLUICE_OK;
+    const uint64_t until = map->history.restore.until_ns;
     self->image.restore = map->image;
+    self->image.copied = until == 0 || until == map->image.at_ns ? (struct timeline_span){0}
+                                                                 : (struct timeline_span){until, map->history.id};
     self->image.map_epoch = map->epoch;
     /* The restore's own request has not reached a node that is new, was away, or has an older copy of its disk. */
     if (status == SLUICE_OK && !loading && self->restores < map->image.restores) {

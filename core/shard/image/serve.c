@@ -72,7 +72,7 @@ static void respond_cut(struct image__reader *self)
         return;
     struct timeline timeline;
     struct bytes body = {0};
-    clock__timeline(host, &timeline);
+    clock__history_timeline(host, &timeline);
     enum sluice_status status = bytes_printf(&body, "{\"at_ns\":\"%llu\",\"spans\":[", (unsigned long long)at);
     for (uint32_t i = 0; status == SLUICE_OK && i < timeline.count && timeline.spans[i].from <= at; i++)
         status =

@@ -585,7 +585,8 @@ static uint32_t choose_rules(struct replica *self, uint32_t scope, struct wire_r
     const struct versions_retention *state = versions_scope_rules(self->versions, scope);
     const struct scope_limits limits = limits_of(self, scope);
     uint64_t now = host_time(self->host), kept = self->host->options.retain_kept_ns;
-    uint64_t age = limits.age_ns == 0 || clock__skewed(self->host) ? 0 : clock__before(self->host, limits.age_ns);
+    uint64_t age =
+        limits.age_ns == 0 || clock__skewed(self->host) ? 0 : clock__history_before(self->host, limits.age_ns);
     if (now / AGE_STEP_NS != retain->stepped / AGE_STEP_NS || now < retain->stepped)
         retain->stepped = now;
     if (limits.age_ns >= 60 * AGE_STEP_NS)

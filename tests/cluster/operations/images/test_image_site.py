@@ -59,12 +59,15 @@ def test_waiting_readings_raise_one_alarm_although_the_timer_is_overdue(tmp_path
 
 
 @pytest.mark.deep
-def test_an_archive_older_than_its_retention_can_be_read(tmp_path):
+@pytest.mark.parametrize("moves_versions", [False, pytest.param(True, marks=pytest.mark.deep)], ids=["image", "versions"])
+def test_an_archive_older_than_its_retention_can_be_read(tmp_path, moves_versions):
     with Site("--history-ms-min", 200) as source, Site("--history-ms-min", 200) as target:
         source.ok("PUT", "pools/barn", {"shards": 1, "retention": {"age": "8s"}})
         source.ok("POST", "bulk", '{"key": "barn/air", "data": "MQ=="}\n' * 20, Content_Type="application/x-ndjson")
         back_up(source, tmp_path)
         wait_for(lambda: len(contents(source)["barn/air"]) == 1, 60, "retention removes nothing", interval=0.3)
+        if moves_versions:
+            target.ok("PUT", "pools/other", {"shards": 1})
         target.cli("restore", tmp_path)
         restored = time.monotonic()
         wait_for(lambda: len(contents(target)["barn/air"]) < 20, 60, "retention does not resume", interval=0.3)
