@@ -281,6 +281,13 @@ static void check_readable(const struct sim_node *node, uint32_t number)
  * The map gets as long to record the end of a move. */
 #define DELIVERY_NS (500 * NS_PER_MS)
 
+static bool is_registered(uint32_t id)
+{
+    const struct map_node *node = map_node_find(sim.map, (uint16_t)id);
+    return node->state == MAP_NODE_GONE ||
+           (node->state == MAP_NODE_UP && node->incarnation == sim.nodes[id].incarnation);
+}
+
 bool sim_at_rest(void)
 {
     for (uint32_t group = 0; group <= sim.group_count; group++)
@@ -292,6 +299,10 @@ bool sim_at_rest(void)
                 (replica == NULL || versions_applied(replica->versions, NULL) != sim.logs[group].count))
                 return false;
         }
+    /* A run of images ends so soon after its faults that a node's last pause can have delayed its registration. */
+    for (uint32_t id = 1; sim.images_run && id <= sim.node_count; id++)
+        if (!is_registered(id) || sim.nodes[id].map_seen != sim.map->epoch)
+            return false;
     for (uint32_t group = 0; group <= sim.group_count; group++)
         if (sim_moving(group) || sim.now < sim.placement[group].changed_at + DELIVERY_NS)
             return false;
@@ -314,8 +325,7 @@ static void check_map_end(void)
         if (sim.nodes[id].map_seen != sim.map->epoch)
             sim_fail("liveness: node %u knows map %llu of %llu, long after the last fault", id,
                      (unsigned long long)sim.nodes[id].map_seen, (unsigned long long)sim.map->epoch);
-        if (node->state != MAP_NODE_GONE &&
-            (node->state != MAP_NODE_UP || node->incarnation != sim.nodes[id].incarnation))
+        if (!is_registered(id))
             sim_fail("liveness: the map knows node %u as %s, start %llu of %llu", id, map_node_state_name(node->state),
                      (unsigned long long)node->incarnation, (unsigned long long)sim.nodes[id].incarnation);
     }

@@ -137,6 +137,9 @@ void sim_mirror_start(void)
 {
     memset(pool.counts, 0, sizeof(pool.counts));
     pool.ticks = 0;
+    /* A restored image may be from before an end was opened. */
+    pool.has_source = pool.has_source && mirror_find(sim.map, "out") != NULL;
+    pool.has_target = pool.has_target && mirror_find(sim.map, "in") != NULL;
     if (pool.group != 0)
         sim_after(TICK_NS, tick, NULL);
 }
