@@ -178,7 +178,7 @@ $(out)/tests/sim/sim: LDFLAGS += -Wl,--wrap=export_start,--wrap=export_start_fac
 # The real lambda host runs there, with its threads as coroutines and its lambdas in the program itself.
 sim_threads := pthread_create pthread_join pthread_mutex_lock pthread_mutex_trylock pthread_mutex_unlock pthread_cond_wait \
                pthread_cond_clockwait pthread_cond_signal pthread_cond_broadcast sem_wait sem_clockwait sem_post usleep ppoll \
-               clock_gettime sched_setscheduler queue_push dlopen lambda_host_check lambda_large__collect lambda__crash_watch thread_runs_user_code shared_enable
+               clock_gettime sched_setscheduler queue_push dlopen lambda_host_check lambda__outputs_record lambda_large__collect lambda__crash_watch thread_runs_user_code shared_enable
 $(out)/tests/sim/sim: LDFLAGS += $(sim_threads:%=-Wl,--wrap=%) -Wl,--export-dynamic-symbol=sluice_lambda_initialize
 $(call unit,check): $(call objects,tests/unit/check) $(check_library)
 $(out)/tests/chaos/load: $(out)/tests/chaos/load.c.o $(out)/tests/chaos/http.c.o

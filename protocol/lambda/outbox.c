@@ -11,6 +11,8 @@
 #define ITEM_EVIDENCE 16u
 /* The write belongs to another event of a batch. Its own head follows the item, and it shares no evidence. */
 #define ITEM_APART 32u
+/* Only the last item: no write, but the value that outbox_unlisted returns. */
+#define ITEM_UNLISTED 64u
 
 struct head {
     struct run_origin origin;
@@ -119,6 +121,15 @@ size_t outbox_write(const struct lambda_write *writes, size_t count, const struc
     return size;
 }
 
+size_t outbox_add_unlisted(size_t size, const char *text, uint8_t *out)
+{
+    const struct item item = {.value_size = (uint32_t)strlen(text), .marks = ITEM_UNLISTED};
+    size = size != 0 ? size : sizeof(struct head);
+    if (out != NULL)
+        (void)append(append(out + size, &item, sizeof(item)), text, item.value_size);
+    return size + sizeof(item) + wire_pad(item.value_size);
+}
+
 struct run_earlier_writes outbox_earlier(const void *data, size_t size)
 {
     struct item item = {0};
@@ -159,6 +170,8 @@ int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_wri
     if (*offset > size || size - *offset < sizeof(item))
         return -1;
     memcpy(&item, bytes + *offset, sizeof(item));
+    if (item.marks == ITEM_UNLISTED)
+        return wire_pad(item.value_size) == size - *offset - sizeof(item) ? 0 : -1;
     const bool apart = (item.marks & ITEM_APART) != 0;
     if (!evidence_of(data, size, apart ? *offset : first, &evidence))
         return -1;
@@ -200,4 +213,19 @@ int outbox_next(const void *data, size_t size, size_t *offset, struct lambda_wri
     memcpy(&out->map_stamp, bytes + offsetof(struct head, map_stamp), sizeof(head.map_stamp));
     *offset += sizeof(item) + length;
     return 1;
+}
+
+const char *outbox_unlisted(const void *data, size_t size, size_t *text_size)
+{
+    struct lambda_write write;
+    struct item item;
+    size_t offset = 0;
+    int more;
+    while ((more = outbox_next(data, size, &offset, &write)) == 1)
+        continue;
+    if (more < 0 || offset == size)
+        return NULL;
+    memcpy(&item, (const char *)data + offset, sizeof(item));
+    *text_size = item.value_size;
+    return (const char *)data + offset + sizeof(item);
 }

@@ -10,6 +10,11 @@
  * trace context and evidence unless they have their own. `earlier` may be NULL. */
 size_t outbox_write(const struct lambda_write *writes, size_t count, const struct run_earlier_writes *earlier,
                     uint8_t *out);
+/* Appends what the cluster map lacks about the lambda to an outbox of `size` bytes, which may be 0, and returns the new
+ * size. The text is the JSON of a STAGES_CHANGE. From RUN_REVISIONS_LEVEL on. */
+size_t outbox_add_unlisted(size_t size, const char *text, uint8_t *out);
+/* That text, without a NUL; NULL: there is none. */
+const char *outbox_unlisted(const void *data, size_t size, size_t *text_size);
 /* All zero if no earlier run had unsent writes. */
 struct run_earlier_writes outbox_earlier(const void *data, size_t size);
 

@@ -190,6 +190,8 @@ struct wire_effect_more {
 _Static_assert(sizeof(struct wire_effect_more) == 32, "frozen layout");
 /* The whole key_size of a reply's first wire_lambda_effect: no effect follows, but evidence. */
 #define WIRE_EFFECT_EVIDENCE 0x20000000u
+/* Likewise, from RUN_REVISIONS_LEVEL on: `value_size` bytes follow, with a text for outbox_add_unlisted and NULs. */
+#define WIRE_EFFECT_UNLISTED 0x10000000u
 /* In wire_lambda_run.reserved: a run_origin follows the value. */
 #define WIRE_LAMBDA_RUN_ORIGIN 1u
 
@@ -356,6 +358,7 @@ struct run_commit {
     struct run_earlier_writes earlier;
     uint64_t adopted; /* if `inherited`: the event whose outbox the caller finishes first */
     struct run_origin origin;
+    const char *unlisted; /* for outbox_add_unlisted, or NULL */
     struct run_state *states;
     size_t state_count;
     const struct lambda_write *writes;

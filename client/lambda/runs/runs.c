@@ -246,7 +246,9 @@ static struct wire_run *header_make(const struct run_commit *commit, bool with_f
     const uint8_t *evidence = with_first ? commit->writes[0].evidence : NULL;
     const struct lambda_write *writes = commit->writes + first;
     size_t count = commit->feed.generation == 0 ? 0 : commit->write_count - first;
-    size_t outbox_size = outbox_write(writes, count, &commit->earlier, NULL);
+    const size_t writes_size = outbox_write(writes, count, &commit->earlier, NULL);
+    const size_t outbox_size =
+        commit->unlisted != NULL ? outbox_add_unlisted(writes_size, commit->unlisted, NULL) : writes_size;
     const size_t checks = refusals_is_request(commit) ? 0 : commit->state_count;
     const struct wire_run fields = {.outbox_size = (uint32_t)outbox_size,
                                     .flags = WIRE_RUN_COMMITS | (commit->covers ? WIRE_RUN_COVERS : 0) |
@@ -275,6 +277,8 @@ static struct wire_run *header_make(const struct run_commit *commit, bool with_f
     }
     if (outbox_size > 0)
         (void)outbox_write(writes, count, &commit->earlier, at);
+    if (commit->unlisted != NULL)
+        (void)outbox_add_unlisted(writes_size, commit->unlisted, at);
     return run;
 }
 

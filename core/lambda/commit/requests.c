@@ -445,6 +445,9 @@ struct lambda__request *lambda__commit_request(struct lambda__event *event, stru
     else if (own_states(outbox) > 0)
         list_states(event, request->commit.states);
     outbox->request->effect = request->commit.alone ? NULL : outbox->first;
+    if (!lambda__outputs_attach(event, outbox))
+        return NULL;
+    request->commit.unlisted = feed->generation != 0 ? outbox->unlisted : NULL;
     return outbox->request;
 }
 

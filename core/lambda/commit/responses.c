@@ -4,6 +4,7 @@
 
 #include "core/lambda/commit/commit__.h"
 #include "core/lambda/delivery/calls__.h"
+#include "protocol/lambda/outbox.h"
 
 /* --- Looking back --- */
 
@@ -32,8 +33,10 @@ static enum sluice_status adopt(struct lambda__event *event, const struct run_co
     struct lambda__outbox *outbox = &event->outbox;
     const struct lambda_feed *feed = event->item.feed;
     const enum sluice_status status = lambda__outbox_read((struct slice){commit->outbox, commit->outbox_size}, outbox);
-    if (status != SLUICE_OK)
-        return status;
+    size_t size = 0;
+    const char *unlisted = outbox_unlisted(commit->outbox, commit->outbox_size, &size);
+    if (status != SLUICE_OK || (unlisted != NULL && !lambda__outputs_adopt(event, unlisted, size)))
+        return status != SLUICE_OK ? status : SLUICE_MEMORY;
     if (outbox->first != NULL)
         event->line->adopted = lambda__event_number(event);
     event->item.feed->adoptions++;

@@ -173,11 +173,16 @@ static void note_missed(struct lambda_feed *feed, uint64_t now)
     feed->unlogged = feed->unlogged_at_most = 0;
 }
 
+static bool is_held(const struct lambda_feed *feed)
+{
+    return feed->generation != 0 && lambda__outputs_hold_cursors(&feed->slot->outputs);
+}
+
 /* A stopped feed gets one attempt. The next leader handles again what lies behind the cursor. */
 static void look_at_stopped(struct lambda_feed *feed, uint64_t wanted)
 {
     struct delivery *delivery = feed->delivery;
-    if (feed->hurry == LAMBDA__HURRY && wanted != 0)
+    if (feed->hurry == LAMBDA__HURRY && wanted != 0 && !is_held(feed))
         report(feed, wanted);
     feed->hurry = LAMBDA__NO_HURRY;
     if (feed->reports > 0 || feed->abandoned > 0)
@@ -214,6 +219,8 @@ void lambda__cursor_look(struct lambda_feed *feed)
             lambda__cursor_due(feed, now + feed->delivery->options.cursor_ns);
     } else if (now < feed->report_at_ns) {
         lambda__cursor_due(feed, feed->report_at_ns);
+    } else if (is_held(feed)) {
+        lambda__cursor_due(feed, now + feed->delivery->options.cursor_ns);
     } else if (feed->reports == 0 || feed->hurry == LAMBDA__HURRY) {
         report(feed, wanted);
     }

@@ -85,7 +85,8 @@ struct lambda__outbox {
     const uint8_t *evidence;          /* likewise */
     const uint8_t **member_evidence;  /* in its place, that of each event of a batch whose writes name theirs */
     unsigned member_count;
-    uint64_t after; /* of a batch's event: its writes must follow this timestamp */
+    const char *unlisted; /* see lambda__outputs_attach; in the arena */
+    uint64_t after;       /* of a batch's event: its writes must follow this timestamp */
     enum lambda__result_kind {
         LAMBDA__RAN_HERE,
         LAMBDA__RAN_ELSEWHERE,

@@ -91,6 +91,7 @@ void lambda__guest_end(struct lambda__run *run)
         (void)lambda__batch_finish(self->event, run->outbox); /* its leader splits the result */
         self->event->outbox = *run->outbox;
         run->outbox->arena = (struct lambda__arena){0};
+        (void)lambda__outputs_attach(self->event, &self->event->outbox);
     } else {
         self->report.magic = 0;
         (void)snprintf(self->error, sizeof(self->error), "%s", run->error);

@@ -191,13 +191,16 @@ void lambda__joins_follow(struct lambda__slot *slot)
         }
 }
 
-/* A backfill sees history as it was when the backfill began, and a replay as it was when it was asked for. */
+/* A backfill sees history as it was when the backfill began, and a replay as it was when it was asked for. A repeat
+ * that wrote nothing has no commit, so it can run again after later ones. It must then see what those have seen. */
 struct wire_run_join lambda__join_bounds(const struct lambda__event *event)
 {
     const struct lambda *lambda = event->lambda;
     if (event->item.feed->guest != NULL)
         return event->item.feed->guest->terms.join;
-    const uint64_t own = event->replays ? event->time : lambda__backfill_start(event);
+    const uint64_t own = lambda__event_resumed(event) ? MAX(event->time, event->item.feed->inherited)
+                         : event->replays             ? event->time
+                                                      : lambda__backfill_start(event);
     const bool is_final = lambda->inputs.has_sources && lambda_active(lambda);
     return (struct wire_run_join){.at_least = MAX(own, lambda->inputs.written),
                                   .final_at = is_final ? lambda->inputs.final_at : 0};

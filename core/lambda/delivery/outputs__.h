@@ -3,6 +3,8 @@
 #define LAMBDA_OUTPUTS_INTERNAL_H
 
 #include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
 
 struct lambda__event;
 struct lambda__outbox;
@@ -18,9 +20,27 @@ struct lambda__outputs {
     atomic_bool are_replaced;                     /* a backfill has yet to sweep the earlier ones; needs no lock */
     atomic_bool is_outdated; /* it has left a result outdated since its last backfill; needs no lock */
     bool is_listed_outdated; /* the map says so */
+    bool may_reach_fan_in;   /* the map has one, whose inputs may be among the unlisted keys */
+    bool are_recovered;      /* the cluster's level lets outboxes carry what the map lacks */
     uint64_t pause_ns;       /* the caller's; monotonic: no change is sent before */
 };
 
+static inline bool lambda__outputs_are_unlisted(const struct lambda__outputs *self)
+{
+    return self->has_unlisted || self->unlisted_joins != nullptr ||
+           (!self->is_listed_outdated && atomic_load(&self->is_outdated));
+}
+/* While this holds, commits carry what the map lacks, and no cursor moves. The next leader thus finds it again. */
+static inline bool lambda__outputs_hold_cursors(const struct lambda__outputs *self)
+{
+    return self->are_recovered && lambda__outputs_are_unlisted(self);
+}
+/* What the map lacks, as new members of a STAGES_CHANGE. NULL: no memory. */
+struct json_t *lambda__outputs_unlisted(const struct lambda__outputs *self);
+/* Sets `unlisted` to their text, or to NULL if the cursors may move. False: no memory. */
+bool lambda__outputs_attach(const struct lambda__event *event, struct lambda__outbox *outbox);
+/* Takes over such a text from another node's run of the event. False: no memory. */
+bool lambda__outputs_adopt(const struct lambda__event *event, const char *text, size_t size);
 /* Sets `has_unlisted`. */
 void lambda__outputs_compare(struct lambda__outputs *self);
 /* The event's run has returned these writes. */

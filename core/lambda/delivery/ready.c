@@ -161,7 +161,8 @@ void lambda__run_begin(struct delivery *self, struct lambda__run *run)
         lambda__chain_sample(event);
     if (event->lambda->options.batch > 1)
         run->batch = feed->guest != NULL ? lambda__batch_ref(feed->guest->batch) : lambda__batch_form(event);
-    run->join = lambda__joins(event->lambda) ? lambda__join_bounds(event) : (struct wire_run_join){0};
+    run->join = lambda__joins(event->lambda) || lambda__event_resumed(event) ? lambda__join_bounds(event)
+                                                                             : (struct wire_run_join){0};
     if (run->job == LAMBDA__JOB_CALL)
         call_begin(self, run);
 }

@@ -108,12 +108,24 @@ static bool take_evidence(struct lambda__outbox *outbox, const uint8_t *const *r
     return outbox->member_count == count;
 }
 
+/* Returns the bytes that it has used. */
+static uint64_t take_unlisted(struct lambda__outbox *outbox, const uint8_t *body, size_t size)
+{
+    struct wire_lambda_effect head = {0};
+    if (body != NULL && size >= sizeof(head))
+        memcpy(&head, body, sizeof(head));
+    if (head.key_size != WIRE_EFFECT_UNLISTED || head.value_size > size - sizeof(head))
+        return 0;
+    outbox->unlisted = lambda__arena_text(&outbox->arena, (const char *)body + sizeof(head), head.value_size);
+    return sizeof(head) + head.value_size;
+}
+
 /* The evidence is copied last, so that it does not count toward the limit of the run's writes. */
 static enum sluice_status take_result(struct sluice_context *context, const uint8_t *body, size_t size)
 {
     const uint8_t *records[LAMBDA_BATCH_MAX];
     unsigned count = 0;
-    uint64_t at = 0;
+    uint64_t at = take_unlisted(&context->outbox, body, size);
     for (struct wire_lambda_effect head; body != NULL && size - at >= sizeof(head);
          at += evidence_size(records[count++])) {
         memcpy(&head, body + at, sizeof(head));

@@ -22,9 +22,20 @@ static size_t evidence_lay(const uint8_t *evidence, uint8_t *out)
     return evidence == NULL ? 0 : sizeof(head) + evidence_size(evidence);
 }
 
+static size_t unlisted_lay(const char *text, uint8_t *out)
+{
+    if (text == NULL)
+        return 0;
+    const struct wire_lambda_effect head = {.key_size = WIRE_EFFECT_UNLISTED, .value_size = wire_pad(strlen(text) + 1)};
+    if (out != NULL)
+        memcpy(mempcpy(out, &head, sizeof(head)), text, strlen(text) + 1);
+    return sizeof(head) + head.value_size;
+}
+
 static size_t all_evidence_lay(const struct lambda__outbox *outbox, uint8_t *out)
 {
-    size_t size = evidence_lay(outbox->evidence, out);
+    size_t size = unlisted_lay(outbox->unlisted, out);
+    size += evidence_lay(outbox->evidence, out == NULL ? NULL : out + size);
     for (unsigned i = 0; i < outbox->member_count; i++)
         size += evidence_lay(outbox->member_evidence[i], out == NULL ? NULL : out + size);
     return size;

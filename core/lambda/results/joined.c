@@ -45,7 +45,7 @@ uint64_t joined__again_at(const struct lambda__event *event)
 
 void joined__begin(struct sluice_context *context, const struct lambda__event *event)
 {
-    const uint64_t at = joined__again_at(event);
+    const uint64_t at = MAX(joined__again_at(event), lambda__event_resumed(event) ? context->run->join.at_least : 0);
     if (at == 0 || context->event->timer != nullptr)
         return;
     context->followed = requested_keys(event);

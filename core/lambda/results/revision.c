@@ -298,7 +298,7 @@ static enum sluice_status match(struct revision *self, uint32_t member)
         if (creates && target == nullptr)
             continue;
         effect->flags = WIRE_OBJECT_TIME; /* its own earlier result does not count against its condition */
-        const bool stays_away = self->kind != REVISION_CORRECTION &&
+        const bool stays_away = (self->kind != REVISION_CORRECTION || earlier->is_superseded) &&
                                 (fate.is_replaced || (fate.is_withdrawn && self->kind != REVISION_AGAIN));
         effect->if_version = target != nullptr     ? target->time
                              : fate.retracted != 0 ? RUN_REVIVES | fate.retracted

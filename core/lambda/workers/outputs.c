@@ -18,14 +18,11 @@ uint64_t lambda__outputs_record(struct lambda__slot *slot)
     struct lambda_host *host = slot->host;
     struct lambda__outputs *self = &slot->outputs;
     const uint64_t now_ns = clock_monotonic_ns(), identity = slot->identity, epoch = host->map_epoch;
-    const bool is_outdated = !self->is_listed_outdated && atomic_load(&self->is_outdated);
-    if (!self->has_unlisted && self->unlisted_joins == NULL && !is_outdated)
+    if (!lambda__outputs_are_unlisted(self))
         return UINT64_MAX;
     if (now_ns < self->pause_ns)
         return self->pause_ns;
-    json_auto_t *facts =
-        json_pack("{s:o*, s:o*, s:s*}", JOINS_MEMBER, json_deep_copy(self->unlisted_joins), STAGES_OUTPUTS,
-                  self->has_unlisted ? json_deep_copy(self->written) : NULL, STAGES_MISSED, is_outdated ? "1" : NULL);
+    json_auto_t *facts = lambda__outputs_unlisted(self);
     lambda__unlock(host);
     const struct lambda_env *env = &host->options.env;
     const struct lambda_call call = {.deadline_ns = clock_monotonic_ns() + REQUEST_NS + patience_ns(host)};
@@ -37,6 +34,17 @@ uint64_t lambda__outputs_record(struct lambda__slot *slot)
     return self->pause_ns;
 }
 
+/* With `lambda` NULL: is there any? */
+static bool reaches_fan_in(const struct map *map, const struct map_lambda *lambda)
+{
+    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
+        for (size_t i = 0; i < each->watch_count; i++)
+            if (map_watch_is_fan_in(each->watches[i].kind, each->watches[i].pattern) &&
+                (lambda == NULL || each == lambda || stages_reaches(map, lambda, each)))
+                return true;
+    return false;
+}
+
 /* A fan-in needs all of its inputs again if one of them changes. A replacing backfill would take a result that stays
  * for that of the superseded event. */
 static bool rewrites_equal(const struct map *map, const struct map_lambda *lambda)
@@ -44,12 +52,7 @@ static bool rewrites_equal(const struct map *map, const struct map_lambda *lambd
     for (const struct map_background *each = &lambda->background; each != NULL; each = each->next)
         if (replace_is_pending(each))
             return true;
-    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
-        for (size_t i = 0; i < each->watch_count; i++)
-            if (map_watch_is_fan_in(each->watches[i].kind, each->watches[i].pattern) &&
-                (each == lambda || stages_reaches(map, lambda, each)))
-                return true;
-    return false;
+    return reaches_fan_in(map, lambda);
 }
 
 static uint64_t longest_window(const struct map_lambda *lambda)
@@ -113,6 +116,8 @@ static void follow_lambda(struct lambda__outputs *self, const struct map *map, c
     if (entry == NULL || (self->is_listed_outdated && !is_listed_outdated)) /* a backfill has begun */
         atomic_store(&self->is_outdated, false);
     self->is_listed_outdated = is_listed_outdated;
+    self->are_recovered = entry != NULL && map->level >= RUN_REVISIONS_LEVEL;
+    self->may_reach_fan_in = reaches_fan_in(map, NULL);
     self->has_unlisted = false;
     self->pause_ns = 0;
     if (entry != NULL)

@@ -9,6 +9,7 @@
 #include "core/base/memory/shared.h"
 #include "core/base/system/thread.h"
 #include "core/lambda/run/crash__.h"
+#include "core/lambda/workers/workers__.h"
 #include "node/lambda/lambda_env.h"
 #include "tests/sim/platform/threads.h"
 
@@ -269,6 +270,13 @@ enum sluice_status __wrap_lambda_host_check(struct lambda_host *, struct buf *, 
     done(arg, SLUICE_OK, text);
     free(text);
     return SLUICE_OK;
+}
+
+/* In some runs, the cluster map learns nothing about lambdas while the faults last. */
+typeof(lambda__outputs_record) __real_lambda__outputs_record, __wrap_lambda__outputs_record;
+uint64_t __wrap_lambda__outputs_record(struct lambda__slot *slot)
+{
+    return sim.seed % 3 == 0 && !sim.healing ? clock_monotonic_ns() + LOOK_NS : __real_lambda__outputs_record(slot);
 }
 
 /* A node's start would wait for it, and no value here has chunks. */

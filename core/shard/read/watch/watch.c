@@ -183,6 +183,8 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
                                       : (reader->flags & WIRE_FLAG_FOLLOWS) != 0
                                           ? append_change(reader, command, version, body)
                                           : serve__append(body, replica, version, reader->flags, with_value);
+    if (status == SLUICE_AGAIN) /* the reader comes back to it, and the earlier versions stay */
+        return false;
     if (status != SLUICE_OK) {
         /* Out of memory: the client resumes from its cursor. */
         body->size = 0;
