@@ -19,7 +19,8 @@ static bool knows_answer(const struct sluice_context *context, const struct lamb
                          const struct lambda__timer *timer, bool is_retraction)
 {
     if (context->lambda->lists != nullptr)
-        return timer == nullptr && is_retraction && !lambda__revises_origin(context->event, &event->origin);
+        return timer != nullptr ? lambda__answers_again(timer)
+                                : is_retraction && !lambda__revises_origin(context->event, &event->origin);
     return timer != nullptr ? lambda__event_revises(event) : is_retraction || context->batch == nullptr;
 }
 

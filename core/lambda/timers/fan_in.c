@@ -124,9 +124,7 @@ static bool follows_inputs(const struct sluice_context *context)
            atomic_load(&context->host->delivery.level) >= RUN_REVISIONS_LEVEL;
 }
 
-/* The origin's cut shows no later corrections, so this asks for them. It sets `*is_over` if the input was withdrawn, or
- * superseded under another origin. */
-static int is_superseded(struct sluice_context *context, const struct fan_in__input *input, bool *out, bool *is_over)
+int fan_in__is_superseded(struct sluice_context *context, const struct fan_in__input *input, bool *out, bool *is_over)
 {
     struct earlier trace = {.context = context, .key = input->key, .from = input->event_time};
     const enum sluice_status status = follows_inputs(context) ? earlier__trace(&trace, input->version) : SLUICE_OK;
@@ -145,7 +143,7 @@ static int prefix_read(struct sluice_context *context, const char *prefix, const
         *out = (struct fan_in__input){.key = prefix};
         int result = fan_in__scan(context, &timer->head.origin, prefix, take_earliest, &earliest);
         if (result != 0 || out->time == 0 || !counting ||
-            (result = is_superseded(context, out, &passes, is_over)) != 0 || !passes)
+            (result = fan_in__is_superseded(context, out, &passes, is_over)) != 0 || !passes)
             return result;
     }
 }
@@ -255,7 +253,7 @@ static int answer_now(struct sluice_context *context, const struct lambda__watch
                       const struct lambda__timer *timer, struct fan_in__inputs *inputs, struct sluice_event *view)
 {
     bool is_gone = false;
-    const int result = timer->timed.listed ? is_superseded(context, inputs->first, &is_gone, &inputs->is_over)
+    const int result = timer->timed.listed ? fan_in__is_superseded(context, inputs->first, &is_gone, &inputs->is_over)
                                            : prefixes_read(context, prefixes, timer, true, inputs);
     return result != 0 || is_gone || inputs->is_over || inputs->first == NULL ? result
                                                                               : inputs_load(context, inputs, view);
@@ -299,6 +297,8 @@ static int is_unanswered(struct sluice_context *context, const struct fan_in__in
     const struct fan_in__input *last = completed_by(inputs);
     struct lambda_progress progress;
     const int result = find_timeout(context, inputs, &timeout);
+    if (timeout.timed.listed)
+        (void)snprintf(timeout.key, sizeof(timeout.key), "%s", inputs->first->key);
     if (result != 0 || !lambda__env_enter(context->host))
         return result != 0 ? result : SLUICE_LAMBDA_UNAVAILABLE;
     const enum sluice_status status = env->progress(env->arg, &context->call, context->lambda->slot->name, &progress);
@@ -313,20 +313,25 @@ static int is_unanswered(struct sluice_context *context, const struct fan_in__in
 /* Without inputs, the run takes the earlier answer back. While an origin that is over has some left, its answer waits
  * for the revision. */
 static int answer_again(struct sluice_context *context, const struct lambda__watch *prefixes,
-                        const struct fan_in__inputs *inputs, const struct lambda__timer *timer,
-                        struct sluice_event *view)
+                        const struct lambda__timer *timer, struct sluice_event *view)
 {
-    struct fan_in__inputs counting;
-    bool waits = false;
-    int result = prefixes_read(context, prefixes, timer, true, &counting);
-    context->timer_waits = inputs->first == NULL || (counting.is_over && counting.first != NULL);
-    if (result == 0 && !context->timer_waits && (!counting.is_over || completed_by(inputs) != NULL))
-        result = is_unanswered(context, inputs, *timer, &waits);
+    struct fan_in__inputs first = {0}, counting = {0};
+    bool waits = false, is_alone = true;
+    int result = timer->timed.listed ? fan_in__list_again(context, prefixes, timer, &first, &counting, &is_alone)
+                                     : prefixes_read(context, prefixes, timer, false, &first)
+                                           ?: prefixes_read(context, prefixes, timer, true, &counting);
+    context->timer_waits = first.first == NULL || !is_alone || (counting.is_over && counting.first != NULL);
+    if (!is_alone) { /* the record of an answer names only its origin */
+        lambda__outdated(context->feed->slot, LAMBDA__OUTDATED_RUNS);
+        return result;
+    }
+    if (result == 0 && !context->timer_waits && (!counting.is_over || completed_by(&first) != NULL))
+        result = is_unanswered(context, &first, *timer, &waits);
     if (result != 0 || !waits)
         return result != 0 || counting.is_over || counting.first == NULL ? result
                                                                          : inputs_load(context, &counting, view);
     struct lambda__timer later = *timer;
-    const uint64_t now = MAX(clock_realtime_ns(), timer->head.due), waited = now - MIN(now, inputs->first->time);
+    const uint64_t now = MAX(clock_realtime_ns(), timer->head.due), waited = now - MIN(now, first.first->time);
     later.head.due = now + MAX(LAMBDA__GATHER_NS, MIN(waited / 2, timer->timed.span / 16));
     later.head.fired = 0;
     context->timer_waits = true;
@@ -342,6 +347,8 @@ static int input_revised(struct sluice_context *context, struct lambda__timer ti
         return 0;
     }
     timer.head.since = LAMBDA__ANSWERS_AGAIN;
+    if (timer.timed.listed) /* all of the origin's results share the timer */
+        timer.key[timer.head.key_size = 0] = '\0';
     timer.head.origin = *origin;
     timer.head.origin.cycle_hops =
         run_origin_cycle_hops(origin) | RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES;
@@ -374,7 +381,7 @@ static int input_came(struct sluice_context *context, const struct fan_in__input
                       struct sluice_event *view)
 {
     if (inputs->count == 0)
-        return 0;
+        return inputs->misses_event ? input_revised(context, *timer, &timer->head.origin) : 0;
     if (inputs->first == NULL)
         return SLUICE_LAMBDA_GONE;
     int result = find_timeout(context, inputs, timer);
@@ -426,19 +433,22 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
         if (armed != 0)
             return lambda__timed_fail(context, "repeating the fan-in", armed);
     }
-    if (timer.timed.listed && is_retraction && lambda__revises_origin(view, origin))
-        lambda__outdated(context->feed->slot, LAMBDA__OUTDATED_RUNS);
+    if (timer.timed.listed && is_retraction && lambda__revises_origin(view, origin)) {
+        const int armed = input_revised(context, timer, origin);
+        return armed == 0 ? LAMBDA__SKIP : lambda__timed_fail(context, "repeating the fan-in", armed);
+    }
     if (is_retraction || context->timer_waits || labels_have(labels, strlen(labels), REINSTATED_LABEL))
         return LAMBDA__SKIP;
     struct fan_in__inputs inputs = {0};
+    const bool is_again = timeout != NULL && lambda__answers_again(timeout);
     int result = timeout == NULL && view->object.version == 0 ? SLUICE_LAMBDA_INVALID
+                 : is_again                                   ? answer_again(context, prefixes, timeout, view)
                  : timer.timed.listed
                      ? fan_in__list_read(context, prefixes, &timer, timeout != NULL, &view->object, &inputs)
                      : prefixes_read(context, prefixes, &timer, false, &inputs);
-    if (result == 0)
-        result = timeout == NULL                  ? input_came(context, &inputs, &timer, view)
-                 : lambda__answers_again(timeout) ? answer_again(context, prefixes, &inputs, timeout, view)
-                                                  : timeout_came(context, prefixes, &inputs, timeout, view);
+    if (result == 0 && !is_again)
+        result = timeout == NULL ? input_came(context, &inputs, &timer, view)
+                                 : timeout_came(context, prefixes, &inputs, timeout, view);
     if (result == SLUICE_LAMBDA_GONE && origin->time <= atomic_load(&context->host->copied))
         (void)snprintf(context->error, sizeof(context->error),
                        "the restored inputs of the fan-in are incomplete: the backup lacked their history or origins, "

@@ -20,6 +20,7 @@ struct fan_in__inputs {
     uint32_t lists_before;             /* of the same origin */
     const struct fan_in__input *first; /* the timeout counts from it */
     bool is_over;                      /* a correction or a withdrawal has ended its origin */
+    bool misses_event;                 /* a list names the event's key, but has not taken this version */
 };
 
 /* The key is borrowed during the call. False: no memory. */
@@ -36,6 +37,9 @@ int fan_in__due(struct sluice_context *context, uint64_t since, uint64_t span, u
  */
 bool fan_in__extends_to(const struct sluice_context *context, uint64_t since, uint64_t span, uint64_t due,
                         uint64_t time);
+/* The origin's cut shows no later corrections, so this asks for them. It sets `*is_over` if the input was withdrawn, or
+ * superseded under another origin. */
+int fan_in__is_superseded(struct sluice_context *context, const struct fan_in__input *input, bool *out, bool *is_over);
 bool fan_in__is_event(const struct fan_in__input *input, const struct sluice_lambda_object *event);
 bool fan_in__has_event(const struct fan_in__inputs *self, const struct sluice_lambda_object *event);
 
@@ -44,5 +48,10 @@ bool fan_in__has_event(const struct fan_in__inputs *self, const struct sluice_la
 int fan_in__list_read(struct sluice_context *context, const struct lambda__watch *prefixes,
                       const struct lambda__timer *timer, bool timed_out, const struct sluice_lambda_object *event,
                       struct fan_in__inputs *out);
+/* The origin's latest list, and its results: as its first answer has them, and those that count now. `counting` has
+ * none if the list was retracted. `*is_alone`: no other list of the origin counts. */
+int fan_in__list_again(struct sluice_context *context, const struct lambda__watch *prefixes,
+                       const struct lambda__timer *timer, struct fan_in__inputs *first, struct fan_in__inputs *counting,
+                       bool *is_alone);
 
 #endif

@@ -160,14 +160,16 @@ static int list_parse(struct sluice_context *context, const struct lambda__watch
 
 /* --- Avoiding the scan --------------------------------------------------------------------------------------------*/
 
-/* A list's answer does not follow a result that is revised after the timeout. */
-static void count_unused(const struct sluice_context *context, const struct lambda__timer *timer, bool is_late)
+/* The origin has this mark if a repeat or a correction has led to the result. */
+static bool is_revision(const struct lambda__timer *timer)
 {
-    const bool is_revised = is_late && lambda__revises_origin(context->event, &timer->head.origin);
-    if (is_revised)
-        lambda__outdated(context->feed->slot, LAMBDA__OUTDATED_RUNS);
-    else
-        lambda__count(context->feed->slot, is_late ? "late_inputs" : "extra_inputs", 1);
+    return (run_origin_marks(&timer->head.origin) & (RUN_ORIGIN_REPLACES | RUN_ORIGIN_RECOMPUTES)) ==
+           RUN_ORIGIN_REPLACES;
+}
+
+static void count_unused(const struct sluice_context *context, bool is_late)
+{
+    lambda__count(context->feed->slot, is_late ? "late_inputs" : "extra_inputs", 1);
 }
 
 static bool note_first(void *arg, const struct fan_in__input *input)
@@ -220,9 +222,11 @@ static bool completes_nothing(struct sluice_context *context, const struct lambd
     if (!first_version(context, &timer->head.origin, results->text, event->key, &version) ||
         version != event->version || (list != NULL && fan_in__due(context, list->time, timer->timed.span, &due) != 0))
         return false;
+    if (list != NULL && event->time_ns > due && is_revision(timer))
+        return false;
     if (event->time_ns > due || list == NULL) {
         if (list == NULL || !fan_in__extends_to(context, list->time, timer->timed.span, due, event->time_ns))
-            count_unused(context, timer, list != NULL);
+            count_unused(context, list != NULL);
         return true;
     }
     return known.missing[0] != '\0' &&
@@ -255,12 +259,22 @@ static bool has_event(const struct candidates *self, const struct sluice_lambda_
     return false;
 }
 
-static bool misses(const struct fan_in__inputs *inputs, const char *key)
+/* NULL: the list does not name the key. */
+static const struct fan_in__input *result_of(const struct fan_in__inputs *inputs, const char *key)
 {
     for (uint32_t i = 1; i < inputs->count; i++)
-        if (inputs->each[i].version == 0 && strcmp(inputs->each[i].key, key) == 0)
-            return true;
-    return false;
+        if (strcmp(inputs->each[i].key, key) == 0)
+            return &inputs->each[i];
+    return NULL;
+}
+
+/* Gives the list the results that the earlier lists have left, up to `to`. A backfill can repeat a list, which must not
+ * get what came too late for the former one. */
+static void take_all(struct candidates *results, uint64_t span, uint64_t to, struct fan_in__inputs *inputs)
+{
+    const uint64_t from = inputs->lists_before > 0 && inputs->first->time > span ? inputs->first->time - span : 0;
+    for (uint32_t k = 1; k < inputs->count; k++)
+        take(results, from, to, &inputs->each[k]);
 }
 
 int fan_in__list_read(struct sluice_context *context, const struct lambda__watch *prefixes,
@@ -293,23 +307,67 @@ int fan_in__list_read(struct sluice_context *context, const struct lambda__watch
             return refuse(context, list->key, why);
         if (why != NULL || (result = fan_in__due(context, list->time, span, &due)) != 0)
             continue;
-        /* A backfill can repeat a list, which must not get what came too late for the former one. */
-        const uint64_t from = i > 0 && list->time > span ? list->time - span : 0;
-        for (uint32_t k = 1; k < inputs.count; k++)
-            take(&results, from, own && timed_out ? MAX(due, context->call.at) : due, &inputs.each[k]);
+        take_all(&results, span, own && timed_out ? MAX(due, context->call.at) : due, &inputs);
         if (own || (!needs_list && fan_in__has_event(&inputs, event))) {
             choose_missing(context, &inputs);
             *out = inputs;
             return 0;
         }
-        if (misses(&inputs, event->key)) {
+        const struct fan_in__input *named = result_of(&inputs, event->key);
+        out->misses_event |= named != NULL && is_revision(timer);
+        if (named != NULL && named->version == 0) {
             late = true;
             awaited |= event->time_ns > due && fan_in__extends_to(context, list->time, span, due, event->time_ns);
         }
     }
     if (result != 0 || needs_list || !has_event(&results, event))
         return result != 0 ? result : SLUICE_LAMBDA_GONE;
-    if (!awaited)
-        count_unused(context, timer, late);
+    if (!awaited && !out->misses_event)
+        count_unused(context, late);
+    return 0;
+}
+
+/* --- Answering again ----------------------------------------------------------------------------------------------*/
+
+/* Leaves only the candidates free that count now. */
+static int keep_counting(struct sluice_context *context, struct candidates *self, size_t *count, bool *is_over)
+{
+    int result = 0;
+    *count = 0;
+    for (size_t i = 0; result == 0 && i < self->count; i++) {
+        result = fan_in__is_superseded(context, &self->each[i].input, &self->each[i].taken, is_over);
+        *count += !self->each[i].taken;
+    }
+    return result;
+}
+
+int fan_in__list_again(struct sluice_context *context, const struct lambda__watch *prefixes,
+                       const struct lambda__timer *timer, struct fan_in__inputs *first, struct fan_in__inputs *counting,
+                       bool *is_alone)
+{
+    struct candidates lists = {0}, results = {.with_deletions = true};
+    size_t count = 0;
+    int result = candidates_read(context, &timer->head.origin, prefixes[0].text, by_time, &lists)
+                     ?: candidates_read(context, &timer->head.origin, prefixes[1].text, by_key, &results)
+                     ?: keep_counting(context, &lists, &count, &counting->is_over);
+    *is_alone = count <= 1;
+    for (uint32_t i = 0; result == 0 && i < MIN(lists.count, LISTS_MAX); i++) {
+        const struct fan_in__input *list = &lists.each[i].input;
+        struct fan_in__inputs inputs = {.lists_before = i};
+        const char *why = NULL;
+        uint64_t due = 0;
+        result = list_parse(context, &prefixes[1], list, &inputs, &why)
+                     ?: fan_in__due(context, list->time, timer->timed.span, &due);
+        if (result != 0 || why != NULL)
+            continue;
+        take_all(&results, timer->timed.span, due, &inputs);
+        *first = inputs;
+        if (!lists.each[i].taken)
+            result = list_parse(context, &prefixes[1], list, counting, &why);
+    }
+    if (result != 0 || counting->first == NULL || !*is_alone ||
+        (result = keep_counting(context, &results, &count, &counting->is_over)) != 0)
+        return result;
+    take_all(&results, 0, UINT64_MAX, counting);
     return 0;
 }

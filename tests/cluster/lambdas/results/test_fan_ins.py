@@ -73,6 +73,37 @@ def test_it_follows_branches_that_are_repeated_after_its_timeout(site):
     assert (site.value("answers"), site.status("decide")["parked"]) == (6, 0)
 
 
+LIST = """
+@on_prefix("SITE/frames")
+def detect(frame, context):
+    context.put("SITE/lists", ["left", "right"])
+"""
+ANSWER = """
+from sluice_lambda import on_results
+@on_results("SITE/lists", "SITE/parts/", timeout=OPTIONS["timeout"])
+def answer(results, context):
+    context.put("SITE/answers", -1 if results.missing else sum(each.decode() for each in results.values()))
+"""
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("timeout", [ANSWERED_TIMEOUT_S, 3600])
+def test_the_answer_to_a_list_follows_its_results(cluster, timeout):
+    site = Site(cluster, f"listed{timeout}")
+    site.install("detect", LIST)
+    site.install("left", BRANCH, side="parts/left", blind=7)
+    site.install("right", BRANCH, side="parts/right")
+    site.install("answer", ANSWER, timeout=timeout)
+    site.load("scale", {0: 1, 2: 1, 3: 1})
+    site.load("frames", {1: 1, 2: 2, 3: 3})
+    site.expect("answers", {1: 2, 2: 4, 3: 6})
+    time.sleep((timeout + 0.2) * (timeout == ANSWERED_TIMEOUT_S))
+    for scale, answer in (5, 20), (7, -1), (3, 12):
+        site.load("scale", {2: scale}, replace=True)
+        site.expect("answers", {1: 2, 2: answer, 3: 6})
+    assert site.value("answers") == 6 and "results_outdated" not in site.status("answer")
+
+
 @pytest.mark.deep
 def test_its_state_sees_each_origin_once(site):
     answered(site, counts=True)
