@@ -4,8 +4,7 @@
 
 #include "core/lambda/lambda__.h"
 
-#define STAGE_ALL_WINDOWS       UINT64_MAX
-#define STAGE_TENTATIVE_WAIT_NS (600 * NS_PER_S) /* for one that may fill an empty prefix */
+#define STAGE_ALL_WINDOWS UINT64_MAX
 
 /* How far a stage and all before it have come. */
 struct watermark {

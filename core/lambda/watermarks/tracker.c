@@ -3,6 +3,7 @@
 
 #include "core/lambda/patience.h"
 #include "core/lambda/watermarks/tracker__.h"
+#include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/graph/stages.h"
 
 #define SAMPLE_NS (250 * NS_PER_MS) /* a shard that takes longer counts by its lateness */
@@ -90,7 +91,7 @@ static void advance(struct tracker *self, const struct lambda_host *host, size_t
     else if (progress.outputs_epoch > self->map_epoch) /* the next map says which stages follow it */
         step->stage = former;
     struct watermark *reached = &step->stage.reached;
-    const uint64_t limit = before(self->now, STAGE_TENTATIVE_WAIT_NS);
+    const uint64_t limit = before(self->now, JOINS_NEW_STAGE_NS);
     *reached = (struct watermark){MAX(reached->time, limit), MAX(reached->history, limit),
                                   MAX(reached->window_end, limit), reached->written};
 }

@@ -98,8 +98,9 @@ static void add_change(struct source *source, const struct sluice_object *object
         free(key);
         return;
     }
-    if (key == nullptr || bytes_append(&self->changes, &(struct change){key, range.from, range.to, object->time_ns},
-                                       sizeof(struct change)) != SLUICE_OK) {
+    if (key == nullptr ||
+        bytes_append(&self->changes, &(struct change){key, range.from, range.to, object->time_ns, object->version},
+                     sizeof(struct change)) != SLUICE_OK) {
         free(key);
         self->has_failed = true;
     }
@@ -129,7 +130,6 @@ static void start_watches(struct sluice_client *client, struct inner_call *call)
     const struct round *round = call->arg;
     struct intake *self = round->intake;
     char cursor[CLOCK_TEXT_BYTES], error[256];
-    json_auto_t *apart = joins_apart(self->follower->map, self->follower->lambda);
     clock_format_rfc3339(round->closed_ns, cursor);
     for (size_t i = 0; i < source_count(self); i++) {
         const json_t *key = json_array_get(self->follower->joins.keys, i);
@@ -140,10 +140,9 @@ static void start_watches(struct sluice_client *client, struct inner_call *call)
                                                      .cursor = cursor,
                                                      .gaps = true,
                                                      .progress_ms = PROGRESS_MS};
-        const uint32_t flags = WIRE_FLAG_FOLLOWS |
-                               (outputs_cover(apart, options.pattern, options.pattern_size) ? 0 : WIRE_FLAG_NO_RESULTS);
         *source = (struct source){.intake = self, .closed_ns = round->closed_ns};
-        if (sluice__watch_with(client, &options, flags, event_came, source, &source->watch, error) != SLUICE_OK) {
+        if (sluice__watch_with(client, &options, WIRE_FLAG_FOLLOWS, event_came, source, &source->watch, error) !=
+            SLUICE_OK) {
             self->has_failed = true;
             announce(self);
         }
@@ -212,6 +211,7 @@ static void follow(struct follower *self, uint64_t *position)
         return;
     for (uint64_t due_ns = 0; await_news(self, &intake, round.changes.size > 0 ? due_ns : 0) &&
                               inner_run(self->inner, take_changes, &round) && !round.has_failed &&
+                              follower__sift(self, &round.changes) &&
                               follower__repeat(self, &round.changes, &due_ns);) {
         const uint64_t reached = position_of(&round);
         if (reached > *position && round.last_ns > *position && follower__write_position(self, reached))
@@ -237,11 +237,13 @@ static bool pass_backfill(struct follower *self, uint64_t *position)
 
 void follower__run(struct follower *self)
 {
-    json_auto_t *keys = joins_followed(self->map, self->lambda);
+    json_auto_t *keys = joins_watched(self->map, self->lambda);
     uint64_t position;
     if (keys == nullptr || !joins_read(self->lambda->joins, &self->joins) ||
         !follower__read_position(self, &position) || !pass_backfill(self, &position))
         return;
+    json_auto_t *reached = self->reached = follower__reached(self->map, self->lambda);
+    json_auto_t *own_keys = self->own_keys = json_object();
     self->joins.keys = keys;
     do
         follow(self, &position);

@@ -19,7 +19,9 @@ struct follower {
     sem_t wake;
     struct map *map; /* its own copy */
     const struct map_lambda *lambda;
-    struct joins joins; /* with the keys that it follows */
+    struct joins joins;      /* with the keys that it follows */
+    struct json_t *reached;  /* as follower__reached gives it */
+    struct json_t *own_keys; /* an object with some of the keys that the lambda's results are known to lead to */
 };
 
 /* The readings of a key have changed in a span of event times. */
@@ -27,6 +29,7 @@ struct change {
     char *key;
     uint64_t from, to; /* inclusive */
     uint64_t time;     /* the commit timestamp */
+    uint64_t version;  /* 0: its causes have been checked */
 };
 
 /* --- calls.c --- */
@@ -45,6 +48,16 @@ bool follower__has_state(struct follower *self, bool *out);
 /* The commit timestamp up to which the changes have been followed. */
 bool follower__read_position(struct follower *self, uint64_t *out);
 bool follower__write_position(struct follower *self, uint64_t position);
+
+/* --- causes.c --- */
+
+/* A new object with the lambdas that may get the lambda's results, and itself. Their values list the joined keys that
+ * they may write. NULL: no memory. */
+struct json_t *follower__reached(const struct map *map, const struct map_lambda *lambda);
+/* Takes those changes out of the array that the lambda's own results have caused, or that it has waited for. */
+bool follower__sift(struct follower *self, struct bytes *changes);
+/* A new list of the keys that a repeat reads anew. */
+bool follower__keys(struct follower *self, struct json_t **out);
 
 /* --- repeats.c --- */
 

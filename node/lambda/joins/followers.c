@@ -95,19 +95,15 @@ static bool awaits_backfill(const struct map *map, const struct map_lambda *lamb
 static uint64_t stamp_of(const struct map *map, const struct map_lambda *lambda)
 {
     json_auto_t *keys =
-        lambda != nullptr && lambda->joins != nullptr && lambda->enabled ? joins_followed(map, lambda) : nullptr;
+        lambda != nullptr && lambda->joins != nullptr && lambda->enabled ? joins_watched(map, lambda) : nullptr;
     if (keys == nullptr || awaits_backfill(map, lambda))
         return 0;
-    bool reached[STAGES_LAMBDAS_MAX] = {};
-    joins_reached(map, lambda, reached);
     json_auto_t *facts =
-        json_pack("[O, o?, O, I, I, I]", keys, joins_apart(map, lambda), lambda->joins, (json_int_t)lambda->version,
-                  (json_int_t)lambda->identity, (json_int_t)map->history.id);
+        json_pack("[O, o?, O, I, I, I]", keys, follower__reached(map, lambda), lambda->joins,
+                  (json_int_t)lambda->version, (json_int_t)lambda->identity, (json_int_t)map->history.id);
     char *text = json_dumps(facts, JSON_COMPACT);
     uint64_t stamp = fnv1a(FNV_BASIS, text, text != nullptr ? strlen(text) : 0);
     free(text);
-    for (size_t i = 0; i < map->lambda_count; i++)
-        stamp = reached[i] ? fnv1a(stamp, map->lambdas[i].name, strlen(map->lambdas[i].name) + 1) : stamp;
     return stamp | 1;
 }
 

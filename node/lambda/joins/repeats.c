@@ -158,7 +158,8 @@ struct requests {
     size_t count, open;
     uint64_t last_ns;       /* the commit timestamp of the latest that is stored */
     uint64_t first_wait_ns; /* for the lambda's backlog, which is no cost of the round */
-    bool may_repeat, is_checked;
+    json_t *keys;           /* that the repeats read anew; none if the lambda may not repeat */
+    bool is_checked;
     bool has_told; /* a lambda that may not repeat has got the round's one request, which it only counts */
     struct inner_call *call;
 };
@@ -205,7 +206,7 @@ static bool find_origin(struct follower *follower, const struct sluice_object *e
 }
 
 /* The text stays NULL if the event has gone. */
-static bool describe(struct follower *follower, bool repeats, struct request *self)
+static bool describe(struct follower *follower, struct request *self)
 {
     const struct sluice_object *event = self->event;
     struct run_origin origin = {};
@@ -213,13 +214,13 @@ static bool describe(struct follower *follower, bool repeats, struct request *se
         return false;
     if (origin.id == 0)
         return true;
-    json_auto_t *record = json_pack(
-        "{s:s, s:I, s:I, s:I, s:I, s:o, s:I, s:s%, s:o}", "key", event->key, "version", (json_int_t)event->version,
-        "shard", (json_int_t)event->shard, "revision", (json_int_t)event->revision, "time_ns",
-        (json_int_t)event->time_ns, "origin",
-        json_sprintf("%" PRIu64 " %" PRIu64 " %" PRIu64, origin.time, origin.object_time, origin.id), "marks",
-        (json_int_t)(RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES), "labels", event->labels ?: "",
-        event->labels_size, JOINS_MEMBER, repeats ? json_incref(follower->joins.keys) : json_array());
+    json_auto_t *record =
+        json_pack("{s:s, s:I, s:I, s:I, s:I, s:o, s:I, s:s%, s:O}", "key", event->key, "version",
+                  (json_int_t)event->version, "shard", (json_int_t)event->shard, "revision",
+                  (json_int_t)event->revision, "time_ns", (json_int_t)event->time_ns, "origin",
+                  json_sprintf("%" PRIu64 " %" PRIu64 " %" PRIu64, origin.time, origin.object_time, origin.id), "marks",
+                  (json_int_t)(RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES), "labels",
+                  event->labels ?: "", event->labels_size, JOINS_MEMBER, self->all->keys);
     self->text = json_dumps(record, JSON_COMPACT);
     return self->text != nullptr;
 }
@@ -276,9 +277,13 @@ static bool check(struct requests *self)
     bool has_state = false;
     if (self->is_checked)
         return true;
-    self->is_checked = follower__await_outputs(self->follower) && follower__has_state(self->follower, &has_state);
-    self->may_repeat = !has_state && stages_follows(self->follower->lambda);
-    return self->is_checked;
+    if (!follower__await_outputs(self->follower) || !follower__has_state(self->follower, &has_state))
+        return false;
+    if (has_state || !stages_follows(self->follower->lambda))
+        self->keys = json_array();
+    else if (follower__keys(self->follower, &self->keys))
+        self->has_told = json_array_size(self->keys) == 0;
+    return self->is_checked = self->keys != nullptr;
 }
 
 /* It first waits for the events' own runs, and for the previous requests. */
@@ -292,8 +297,8 @@ static bool flush(struct requests *self)
     self->first_wait_ns += self->is_checked ? 0 : clock_monotonic_ns() - began_ns;
     good = good && check(self);
     for (size_t i = 0; good && !self->has_told && i < self->count; i++) {
-        good = describe(follower, self->may_repeat, &self->items[i]);
-        self->has_told = !self->may_repeat;
+        good = describe(follower, &self->items[i]);
+        self->has_told = json_array_size(self->keys) == 0;
     }
     while (good && !are_stored(self))
         good = inner_run(follower->inner, write_all, self) && (are_stored(self) || follower__pause(follower, NS_PER_S));
@@ -426,6 +431,7 @@ bool follower__repeat(struct follower *self, struct bytes *changes, uint64_t *du
         done += group.count;
     }
     bytes_free(&found);
+    json_decref(requests.keys);
     const uint64_t now_ns = clock_monotonic_ns();
     if (opens)
         *due_ns = now_ns + OPEN_PAUSE_FACTOR * (now_ns - began_ns - requests.first_wait_ns);

@@ -97,19 +97,20 @@ static bool writes_exactly(const struct map_lambda *lambda, const json_t *key)
     return false;
 }
 
-static json_t *keys_without(const struct map *map, const struct map_lambda *lambda,
-                            bool (*excludes)(const struct map_lambda *reached, const json_t *key))
+static json_t *keys_without(const struct map *map, const struct map_lambda *lambda, bool of_later_stages)
 {
     const json_t *keys = json_object_get(lambda->joins, "keys");
     if (keys == nullptr || map->lambda_count > STAGES_LAMBDAS_MAX)
         return nullptr;
     bool reached[STAGES_LAMBDAS_MAX] = {};
     json_auto_t *kept = json_array();
-    joins_reached(map, lambda, reached);
+    reached[lambda - map->lambdas] = true;
+    if (of_later_stages)
+        joins_reached(map, lambda, reached);
     for (size_t i = 0; i < json_array_size(keys); i++) {
         bool is_excluded = false;
         for (size_t k = 0; k < map->lambda_count && !is_excluded; k++)
-            is_excluded = reached[k] && excludes(&map->lambdas[k], json_array_get(keys, i));
+            is_excluded = reached[k] && writes_exactly(&map->lambdas[k], json_array_get(keys, i));
         if (!is_excluded && json_array_append_new(kept, json_deep_copy(json_array_get(keys, i))) != 0)
             return nullptr;
     }
@@ -118,10 +119,10 @@ static json_t *keys_without(const struct map *map, const struct map_lambda *lamb
 
 json_t *joins_followed(const struct map *map, const struct map_lambda *lambda)
 {
-    return keys_without(map, lambda, writes_exactly);
+    return keys_without(map, lambda, true);
 }
 
-json_t *joins_apart(const struct map *map, const struct map_lambda *lambda)
+json_t *joins_watched(const struct map *map, const struct map_lambda *lambda)
 {
-    return keys_without(map, lambda, writes);
+    return keys_without(map, lambda, false);
 }

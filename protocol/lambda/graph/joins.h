@@ -14,8 +14,9 @@
 
 /* Of a watch: it also gets withdrawals and retractions. A record is WIRE_RECORD_LATE if it changes a final time. */
 #define WIRE_FLAG_FOLLOWS (1U << 25)
-/* With that: it gets no writes of lambdas. */
-#define WIRE_FLAG_NO_RESULTS (1U << 23)
+
+/* A join waits at most so long for a stage that has written nothing yet. */
+constexpr uint64_t JOINS_NEW_STAGE_NS = UINT64_C(600000000000);
 
 /* Followers allow for clocks that are so far ahead. */
 constexpr uint64_t JOINS_LEAD_NS = UINT64_C(5000000000);
@@ -42,7 +43,8 @@ void joins_reached(const struct map *map, const struct map_lambda *lambda, bool 
 /* A new list of the keys whose changes the lambda's runs follow. It lacks those that their own results reach, or the
  * repeats would not end. NULL: there are none, or no memory. */
 struct json_t *joins_followed(const struct map *map, const struct map_lambda *lambda);
-/* Those of them that overlap with none of those results. Below the others, only clients' writes are followed. */
-struct json_t *joins_apart(const struct map *map, const struct map_lambda *lambda);
+/* Likewise, but it lacks only the keys that the lambda writes itself. Whether its results lead to the others is then
+ * for their causes to show. */
+struct json_t *joins_watched(const struct map *map, const struct map_lambda *lambda);
 
 #endif

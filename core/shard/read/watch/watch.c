@@ -174,8 +174,7 @@ static bool deliver(struct host__reader *reader, const struct wire_command *comm
         return marked == SLUICE_OK ? offer(reader, version_labeled(version, &scratch), &origin)
                                    : marked == SLUICE_NOT_FOUND;
     }
-    if (!watch__passes_filter(reader, version) ||
-        ((reader->flags & WIRE_FLAG_NO_RESULTS) != 0 && wire_run_of(command) != NULL))
+    if (!watch__passes_filter(reader, version))
         return true;
     bool with_value = reader->values && version->value_size <= READER_VALUE_BYTES_MAX;
     const enum sluice_status status = (reader->flags & WIRE_FLAG_CALL_RESULTS) != 0

@@ -129,6 +129,31 @@ def weigh(tag, context):
 
 
 @pytest.mark.deep
+@pytest.mark.parametrize("pens", [1, 40])
+def test_it_follows_an_earlier_stage_there_and_not_a_later_one(cluster, pens):
+    site = Site(cluster, f"mixed{pens}")
+    source = """
+from sluice_lambda import on_glob
+@on_glob("SITE/pens/*/" + OPTIONS["reads"])
+def run(event, context):
+    pen = event.key.rpartition("/")[0]
+    joined = [context.get(f"{pen}/{name}", event_time=event.event_time) for name in OPTIONS.get("joins", [])]
+    context.put(f"{pen}/{OPTIONS['writes']}", [joined[0].decode()[0] if joined else event.decode(), random.random()])
+"""
+    site.install("calibrate", source, reads="raw", writes="scale")
+    site.install("weigh", source, reads="tag", joins=["scale", "shown"], writes="weight")
+    site.install("show", source, reads="weight", writes="shown")
+    site.client.put_many([(f"{site.name}/pens/{pen}/raw", 1, PAST) for pen in range(pens)])
+    site.await_events("calibrate", pens)
+    site.client.put_many([(f"{site.name}/pens/{pen}/tag", 1, PAST + 5 * SECOND) for pen in range(pens)])
+    site.await_events("show", pens)
+    put(site, "pens/0/raw", 2, 2)
+    cluster.wait_for(lambda: site.value("pens/0/shown")[0][0] == 2, 30, "the join does not follow")
+    time.sleep(1)  # Endless repeats would have written several more by then.
+    assert len(site.versions("pens/0/weight")) == 2
+
+
+@pytest.mark.deep
 def test_it_does_not_follow_its_own_results_there(site):
     site.install("weigh", """
 @on_prefix("SITE/tags/")

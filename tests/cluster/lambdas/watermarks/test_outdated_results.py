@@ -59,6 +59,21 @@ def test_a_join_that_missed_a_first_result_stays_named_through_an_upload_and_a_r
     assert "results_outdated" not in lambda_status(store, join)
 
 
+@pytest.mark.deep
+def test_a_join_that_has_waited_for_a_first_result_is_not_named(store: Cluster, tmp_path: Path) -> None:
+    farm = MarkedFarm(store, tmp_path, weights=SHORT)
+    farm.gate.touch()
+    farm.stage()
+    join = farm.join()
+    farm.cow(1)
+    farm.awaited(join, "calibrate")
+    time.sleep(0.3)  # The result's time is final by then.
+    farm.gate.unlink()
+    farm.expect([1])
+    time.sleep(1)  # Its follower has seen the result by then.
+    assert "results_outdated" not in lambda_status(store, join)
+
+
 @pytest.mark.long
 def test_a_restore_keeps_that(store: Cluster, tmp_path: Path, backup_kind: tuple[str, ...]) -> None:
     farm, join = miss_the_first_result(store, tmp_path, network=True)
