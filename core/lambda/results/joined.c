@@ -71,7 +71,9 @@ static bool is_join(const struct sluice_context *context, const struct lambda_qu
                           .behind_ns = time - MIN(time, from),
                           .near_ns = query->kind == LAMBDA_QUERY_NEAREST ? query->tolerance : 0};
     const uint64_t now = clock_realtime_ns(), running_ns = clock_monotonic_ns() - context->run->started_ns;
-    return out->ahead_ns == 0 || (out->ahead_ns <= AHEAD_MAX_NS && (to > now || to + running_ns < now));
+    const bool is_round =
+        (out->ahead_ns + 1) % NS_PER_MS <= 1; /* a span from the event, though the run has passed it */
+    return out->ahead_ns <= AHEAD_MAX_NS && (is_round || to > now || to + running_ns < now);
 }
 
 bool joined__reads_anew(const struct sluice_context *context, const struct lambda_query *query)

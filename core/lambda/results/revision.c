@@ -76,6 +76,17 @@ static bool takes_place(const struct earlier *self)
     return self->events.size > sizeof(struct earlier_event);
 }
 
+/* The retraction that has reinstated a result does the same in later stages. A run would only give their results
+ * another origin, which the other branches of a fan-in lack. */
+static bool reinstates_result(const struct revision *self)
+{
+    const struct earlier_event *all = (const void *)self->earlier.events.data;
+    for (size_t i = 0; self->kind == REVISION_REINSTATED && i < self->earlier.events.size / sizeof(*all); i++)
+        if (all[i].origin.hops > 0)
+            return true;
+    return false;
+}
+
 static enum sluice_status find_window(struct earlier *self, const struct lambda__timer *timer)
 {
     struct lambda__arena *arena = &self->context->arena;
@@ -118,7 +129,7 @@ bool revision__begin(struct revision *self, struct sluice_context *context, cons
         context->evidence->replayed = (struct lambda__replayed){first->shard, first->epoch, first->number};
     }
     const bool is_reading = timer == nullptr && !self->skips && self->kind != REVISION_REINSTATED;
-    if ((is_reading && event->replays && earlier->is_superseded) ||
+    if ((is_reading && event->replays && earlier->is_superseded) || reinstates_result(self) ||
         (self->kind == REVISION_REPEAT && earlier->events.size == 0)) {
         self->kind = REVISION_NONE;
         self->skips = true;

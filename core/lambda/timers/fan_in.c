@@ -289,7 +289,8 @@ static int find_timeout(struct sluice_context *context, const struct fan_in__inp
     return fan_in__due(context, timer->head.since, timer->timed.span, &timer->head.due);
 }
 
-/* May an input or the timeout still give the first answer? */
+/* May an input or the timeout still give the first answer? An answer at a key that the map lacks cannot be found yet.
+ */
 static int is_unanswered(struct sluice_context *context, const struct fan_in__inputs *inputs,
                          struct lambda__timer timeout, bool *out)
 {
@@ -303,8 +304,12 @@ static int is_unanswered(struct sluice_context *context, const struct fan_in__in
         return result != 0 ? result : SLUICE_LAMBDA_UNAVAILABLE;
     const enum sluice_status status = env->progress(env->arg, &context->call, context->lambda->slot->name, &progress);
     lambda__env_leave(context->host);
-    *out =
-        status == SLUICE_OK && progress.oldest <= (last != NULL ? MIN(last->time, timeout.head.due) : timeout.head.due);
+    pthread_mutex_lock(&context->host->lock);
+    const uint64_t map_epoch = context->host->map_epoch;
+    pthread_mutex_unlock(&context->host->lock);
+    *out = status == SLUICE_OK &&
+           (progress.outputs_epoch > map_epoch ||
+            progress.oldest <= (last != NULL ? MIN(last->time, timeout.head.due) : timeout.head.due));
     const bool was_in_time = last != NULL && last->time <= timeout.head.due; /* its timeout may still be set */
     return status != SLUICE_OK || *out || was_in_time ? lambda__code_of(status)
                                                       : lambda__timer_is_set(context, timeout, out);

@@ -177,8 +177,8 @@ static void start_authors(struct sluice_client *client, const void *request, voi
     sluice__authors(client, &FOLLOWER_CALL, event->key, span, self->out, follower__answered, arg);
 }
 
-/* A reinstatement has written the event's results again under its own origin, which a fan-in needs for all its inputs.
- * The origin stays zero if the event has gone. */
+/* The reinstatement of a client's reading has written its results again under a new origin, which a fan-in needs for
+ * all its inputs. The origin stays zero if the event has gone. */
 static bool find_origin(struct follower *follower, const struct sluice_object *event, struct run_origin *out)
 {
     struct bytes reply = {};
@@ -195,7 +195,7 @@ static bool find_origin(struct follower *follower, const struct sluice_object *e
         if (count == AUTHORS_PAGE || (!is_own && original == count))
             continue;
         same[count++] = each.view.record->version;
-        if (is_own || (labels_have(type.labels, type.labels_size, REINSTATED_LABEL) &&
+        if (is_own || (out->hops == 0 && labels_have(type.labels, type.labels_size, REINSTATED_LABEL) &&
                        !labels_backdated(type.labels, type.labels_size)))
             *out = each.author->origin;
     }

@@ -97,13 +97,29 @@ static void run_windows(const struct stage *stage, struct sluice_context run, co
     }
 }
 
+static void run_branch(const struct stage *stage, struct sluice_context run, const struct sluice_event *origin)
+{
+    struct rows inputs = {};
+    struct object input;
+    if (stage->before == nullptr) {
+        run_handler(stage, run, origin);
+        return;
+    }
+    run_branch(stage->before, (struct sluice_context){run.store, &inputs, run.time_ns}, origin);
+    if (inputs.count > 0) {
+        object_init(&input, inputs.items);
+        run_handler(stage, run, &(struct sluice_event){.object = input.object});
+    }
+    rows_free(&inputs);
+}
+
 static void run_fan_in(const struct stage *stage, struct sluice_context run, const struct sluice_event *origin)
 {
     struct rows results[BRANCH_COUNT] = {};
     struct object objects[BRANCH_COUNT] = {};
     struct sluice_lambda_object inputs[BRANCH_COUNT];
     for (size_t i = 0; i < BRANCH_COUNT; i++) {
-        run_handler(stage_branches[i], (struct sluice_context){run.store, &results[i], run.time_ns}, origin);
+        run_branch(stage_branches[i], (struct sluice_context){run.store, &results[i], run.time_ns}, origin);
         if (results[i].count > 0)
             object_init(&objects[i], results[i].items);
         inputs[i] = objects[i].object;

@@ -90,8 +90,7 @@ static void *upgrade(void *)
 {
     for (uint64_t left = one_in(3) ? 1 + draw_below(2) : 0; left > 0; left--) {
         struct stage *stage = &stages[draw_below(STAGE_COUNT)];
-        while (!stage->is_used || stage->kind == STAGE_FAN_IN || stage == stage_branches[0] ||
-               stage == stage_branches[1])
+        while (!stage->is_used || stage->kind == STAGE_FAN_IN || stage->is_in_branch)
             stage = &stages[draw_below(STAGE_COUNT)];
         sim_thread_sleep(draw_below(3 * NS_PER_S));
         stage->version++;

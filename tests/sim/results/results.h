@@ -31,12 +31,13 @@ enum stage_kind { STAGE_EVENTS, STAGE_JOIN, STAGE_WINDOWS, STAGE_FAN_IN };
 struct stage {
     const char *name;
     enum stage_kind kind;
-    sluice_callback handle; /* its closure is a struct stage_code */
-    const char *input;      /* a prefix. Of a fan-in: that of its origins */
-    const char *output;     /* a prefix */
-    const char *joined;     /* the key that a join reads */
-    bool merges;            /* the events of several keys write one key, whose last live result is current */
-    bool is_used;
+    sluice_callback handle;     /* its closure is a struct stage_code */
+    const char *input;          /* a prefix. Of a fan-in: that of its origins */
+    const char *output;         /* a prefix */
+    const char *joined;         /* the key that a join reads */
+    const struct stage *before; /* in a branch of the fan-in; NULL: it gets the origins */
+    bool merges;                /* the events of several keys write one key, whose last live result is current */
+    bool is_used, is_in_branch;
     uint64_t size_ns, step_ns; /* of windows */
     uint64_t timeout_ns;       /* of a fan-in */
     uint32_t query;            /* the kind of a join's read */
@@ -50,7 +51,7 @@ struct stage_code {
     int64_t version;
 };
 
-constexpr size_t STAGE_COUNT = 10;
+constexpr size_t STAGE_COUNT = 11;
 constexpr size_t BRANCH_COUNT = 2;
 /* In the order of the pipeline. */
 extern struct stage stages[STAGE_COUNT];

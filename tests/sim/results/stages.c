@@ -1,7 +1,7 @@
 /* The lambdas of a run. Each one's configuration names its stage, and the version of its code.
  *
  *     raw/ -> calibrate -> split -> merge        tags/ -> weigh, which joins raw/a or cal/a -> alarm
- *     raw/ -> width and colour -> decide         two stages of windows, each over one of those prefixes */
+ *     raw/ -> width and (tint ->) colour -> decide   two stages of windows, each over one of those prefixes */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -136,7 +136,7 @@ static int decide(struct sluice_context *context, const struct sluice_event *eve
     return put(code, context, name_of(&inputs[0]), 10000 * value_of(&inputs[0]) + second, 0);
 }
 
-enum { CALIBRATE, SPLIT, MERGE, WEIGH, ALARM, WIDTH, COLOUR, DECIDE, TOTAL, SUM };
+enum { CALIBRATE, SPLIT, MERGE, WEIGH, ALARM, WIDTH, TINT, COLOUR, DECIDE, TOTAL, SUM };
 
 struct stage stages[STAGE_COUNT] = {
     [CALIBRATE] = {"calibrate", STAGE_EVENTS, calibrate, "raw/", "cal/"},
@@ -144,8 +144,9 @@ struct stage stages[STAGE_COUNT] = {
     [MERGE] = {"merge", STAGE_EVENTS, merge, "parts/", "merged/", .merges = true},
     [WEIGH] = {"weigh", STAGE_JOIN, weigh, "tags/", "weights/"},
     [ALARM] = {"alarm", STAGE_EVENTS, merge, "weights/", "alarms/", .merges = true},
-    [WIDTH] = {"width", STAGE_EVENTS, width, "raw/", "widths/"},
-    [COLOUR] = {"colour", STAGE_EVENTS, calibrate, "raw/", "colours/"},
+    [WIDTH] = {"width", STAGE_EVENTS, width, "raw/", "widths/", .is_in_branch = true},
+    [TINT] = {"tint", STAGE_EVENTS, calibrate, "raw/", "tints/", .is_in_branch = true},
+    [COLOUR] = {"colour", STAGE_EVENTS, calibrate, "raw/", "colours/", .is_in_branch = true},
     [DECIDE] = {"decide", STAGE_FAN_IN, decide, "raw/", "verdicts/", .merges = true},
     [TOTAL] = {"total", STAGE_WINDOWS, total, nullptr, "totals/"},
     [SUM] = {"sum", STAGE_WINDOWS, total, nullptr, "sums/"},
@@ -169,6 +170,11 @@ static void draw_fan_in()
     struct stage *colour = &stages[COLOUR];
     stages[WIDTH].is_used = colour->is_used = stages[DECIDE].is_used = one_in(4);
     stages[DECIDE].timeout_ns = one_in(4) ? SHORT_TIMEOUT_NS : 3600 * NS_PER_S;
+    if (colour->is_used && one_in(2)) {
+        stages[TINT].is_used = true;
+        colour->before = &stages[TINT];
+        colour->input = stages[TINT].output;
+    }
     if (stages[DECIDE].timeout_ns == SHORT_TIMEOUT_NS || one_in(2))
         return;
     colour->kind = STAGE_JOIN;
