@@ -148,7 +148,9 @@ static int postpone(struct sluice_context *context, const struct lambda__timer *
         return result;
     const bool is_held =
         holds(stored.value, stored.size, timer) && lambda__timer_read(&held, stored.value, stored.size);
-    if (!is_held || (!held.head.fired && held.head.due > context->event->object.time_ns))
+    /* A replacing backfill brings windows forward, and this node's cache may not know that. */
+    const bool is_trusted = context->lambda->background.started_ns == 0;
+    if (!is_held || (is_trusted && !held.head.fired && held.head.due > context->event->object.time_ns))
         return is_held;
     result = lambda__state_add(context, name.text, &stored, &entry);
     if (result != 0 || !held.head.fired)
