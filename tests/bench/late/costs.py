@@ -92,17 +92,30 @@ def rescoring(events: int) -> list[Row]:
     return [("Rescoring one key, events for each sync", rate, "50", rate >= 50)]
 
 
-def counter(events: int) -> list[Row]:
+def backlog_rate(source: str, rows: list[tuple[str, int, int]], is_done: Callable[[Counted], bool], **options: int) -> float:
+    """The rows for each sync, once the lambda is enabled."""
     with Counted() as cluster, sluice.Client(cluster.url) as client:
-        install(cluster, "count", COUNT)
-        cluster.cli("lambda", "disable", "count")
-        client.put_many(("farm/in/a", number) for number in range(events))
+        pool(cluster, "farm", lateness="1s", shards=1)
+        install_lambda(cluster, "stage", source, load_timeout_ms=60000, **options)
+        cluster.cli("lambda", "disable", "stage")
+        client.put_many(rows, backfill=True)
         cluster.disk.set(SYNC_MS)
         before = cluster.syncs()
-        cluster.cli("lambda", "enable", "count")
-        wait_for(lambda: cluster.http().get("count").body == b"%d" % events, 600, "the count is wrong")
-        rate = events / (cluster.syncs() - before)
-    return [("A counter by get and put, events for each sync", rate, "50", rate >= 50)]
+        cluster.cli("lambda", "enable", "stage")
+        wait_for(lambda: is_done(cluster), 600, "the results are wrong")
+        return float(len(rows) / (cluster.syncs() - before))
+
+
+def backlogs(events: int) -> list[Row]:
+    """Each window has ten readings."""
+    readings, summed = past("farm/in/a", events), past("farm/out/a", events)
+    window_count = len({at // (10 * SECOND) for _, _, at in summed})
+    rates = {
+        "A counter by get and put": backlog_rate(COUNT, readings, lambda cluster: cluster.http().get("count").body == b"%d" % events),
+        "Batches of 64": backlog_rate(SCORE, readings, lambda cluster: cluster.written("farm/out/") >= events, batch=64),
+        "Windows": backlog_rate(TOTAL.replace("size=60", "size=10"), summed, lambda cluster: cluster.written("totals/") >= window_count),
+    }
+    return [(f"{work}, events for each sync", rate, "50", rate >= 50) for work, rate in rates.items()]
 
 
 def windows(events: int) -> list[Row]:
@@ -173,7 +186,7 @@ def order(events: int) -> list[Row]:
     return [(f"Readings in order through one stage: {name}, against 0.7.0", ratio, "1.1", ratio <= 1.1) for name, ratio in ratios.items()]
 
 
-ROWS = {each.__name__: each for each in (rescoring, counter, windows, buffer, order)}
+ROWS = {each.__name__: each for each in (rescoring, backlogs, windows, buffer, order)}
 
 
 def main() -> None:
