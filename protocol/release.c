@@ -10,8 +10,8 @@ const struct release sluice_release = {
     .fabric_min = 1,
     .fabric = 2,
     .formats = {{.level = 7, .node = 6, .log = 4, .store = 6},
-                {.level = 8, .node = 7, .log = 4, .store = 6},
-                {.level = 9, .node = 8, .log = 5, .store = 7}},
+                {.level = 8, .node = 7, .log = 4, .store = 7},
+                {.level = 9, .node = 8, .log = 5, .store = 8}},
     .format_count = 3,
 };
 #elifdef SLUICE_RELEASE_HELD
@@ -34,7 +34,7 @@ const struct release sluice_release = {
     .peer = 5,
     .fabric_min = 1,
     .fabric = 1,
-    .formats = {{.level = 7, .node = 6, .log = 4, .store = 6}, {.level = 8, .node = 7, .log = 4, .store = 6}},
+    .formats = {{.level = 7, .node = 6, .log = 4, .store = 6}, {.level = 8, .node = 7, .log = 4, .store = 7}},
     .format_count = 2,
 };
 #endif

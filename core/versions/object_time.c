@@ -46,6 +46,7 @@ struct walk {
     struct versions_search *search;
     bool skips_withdrawn; /* only for a walk backward */
     struct corrections *corrections;
+    struct versions_member *member;
     struct run plain;
     struct index_runs indexes[CLOCK_LATE + 1];
     struct hot_instant passed; /* with CLOCK_LATE, backward: the nearest on-time version behind the walk */
@@ -297,7 +298,8 @@ static enum sluice_status walk_version(const struct walk *self, const struct hot
     enum sluice_status status = SLUICE_NOT_FOUND;
     for (enum clock_index index = CLOCK_ON_TIME; status == SLUICE_NOT_FOUND && index <= self->last_index; index++)
         if (self->indexes[index].store != NULL)
-            status = cold_clock_version(self->indexes[index].store, at->number, with_value, out);
+            status = cold_clock_version(self->indexes[index].store, at->number, with_value,
+                                        with_value ? self->member : NULL, out);
     if (status == SLUICE_NOT_FOUND)
         status = versions_by_version(self->versions, self->key, at->number, with_value, out);
     if (status != SLUICE_OK)
@@ -722,7 +724,8 @@ static uint64_t before_run(const struct run *run, uint64_t time)
 static bool visit_run(struct walk *self, const struct versions_timeline *span, versions_visit visit, void *arg)
 {
     const struct index_runs *on_time = &self->indexes[CLOCK_ON_TIME];
-    const struct versions_span kept = {.version_from = self->first, .version_to = self->last, .values = span->values};
+    const struct versions_span kept = {
+        .version_from = self->first, .version_to = self->last, .values = span->values, .member = span->member};
     uint64_t before = before_run(&self->plain, before_run(&on_time->hot, span->to));
     for (const struct index_runs *runs = on_time + 1; runs <= &self->indexes[self->last_index]; runs++)
         before = before_run(&runs->hot, before_run(&runs->cold, before));
@@ -736,7 +739,7 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
 {
     bool forward = !span->descending, more = span->from <= span->to;
     const uint64_t known = span->known != 0 ? span->known : UINT64_MAX;
-    struct walk walk = {.versions = self, .key = key, .forward = forward};
+    struct walk walk = {.versions = self, .key = key, .forward = forward, .member = span->member};
     walk.last_index = span->on_time ? CLOCK_ON_TIME : last_index_at(self, known, span->delayed);
     walk.ignores_gone = span->retained || span->from == 0;
     struct hot_instant from = {forward ? span->from : span->to, forward ? 0 : UINT64_MAX};

@@ -282,11 +282,18 @@ struct versions_range {
 /* In key order (bytewise). */
 enum sluice_status versions_list(struct versions *self, const struct versions_range *range, versions_visit visit,
                                  void *arg) SLUICE_MUST_CHECK;
+/* Lets a walk with values leave one out, if it can read the scalar at this path alone. The version's `value` is then
+ * NULL, and `text` is valid during its visit. */
+struct versions_member {
+    const struct reading_path *path;
+    struct slice text;
+};
 struct versions_span {
     uint64_t version_from, version_to; /* inclusive; 0 and UINT64_MAX for all */
     uint64_t time_from, time_to;       /* platform time, inclusive */
     bool descending;
     bool values;
+    struct versions_member *member; /* may be NULL */
 };
 enum sluice_status versions_history(struct versions *self, struct slice key, const struct versions_span *span,
                                     versions_visit visit, void *arg) SLUICE_MUST_CHECK;
@@ -323,6 +330,7 @@ struct versions_timeline {
     bool retained;  /* visits what is left of the span, instead of GONE */
     bool descending;
     bool values;
+    struct versions_member *member; /* may be NULL */
 };
 /* In the order of the object clock. */
 enum sluice_status versions_object_history(struct versions *self, struct slice key,

@@ -10,6 +10,8 @@
 #define DIGITS_MAX     400 /* the largest double has 309 */
 #define EXPONENT_LIMIT 100000
 
+const struct reading_path reading_root;
+
 /* --- Numbers --- */
 
 /* Gives strtod no decimal point, because a lambda in this process may have changed the locale. */
@@ -72,7 +74,7 @@ static inline void convert(struct reading_value *out)
 
 /* --- Values --- */
 
-static struct json_parser parser_of(struct json_text text)
+struct json_parser reading_parser(struct json_text text)
 {
     return (struct json_parser){.end = text.data + text.size, .depth_max = READING_DEPTH_MAX, .lenient = true};
 }
@@ -137,17 +139,16 @@ static const char *follow(struct json_parser *parser, const char *at, const stru
 
 bool reading_find(struct json_text text, const struct reading_path *path, struct reading_value *out)
 {
-    struct json_parser parser = parser_of(text);
+    struct json_parser parser = reading_parser(text);
     return text.size > 0 && is_end(&parser, follow(&parser, start_of(text), path, 0, out));
 }
 
 bool reading_each(struct json_text text, reading_visit visit, void *arg, struct reading_value *out)
 {
-    static const struct reading_path root;
-    struct json_parser parser = parser_of(text);
+    struct json_parser parser = reading_parser(text);
     const char *start = text.size > 0 ? start_of(text) : NULL;
     if (start == NULL || !is_container(&parser, start))
-        return reading_find(text, &root, out);
+        return reading_find(text, &reading_root, out);
     struct json_items items;
     for (bool more = json_items_first(&parser, start, 0, &items); more; more = json_items_next(&parser, &items)) {
         const char *at = items.at;
@@ -186,7 +187,7 @@ static const char *visit_record(struct json_parser *parser, const char *at, cons
 
 bool reading_records(struct json_text text, const struct reading_records *records)
 {
-    struct json_parser parser = parser_of(text);
+    struct json_parser parser = reading_parser(text);
     struct json_items items;
     const char *at = json_skip_space(text.data, parser.end);
     if (at == parser.end || *at != '[')

@@ -31,8 +31,14 @@ struct reading_path {
     char text[SLUICE_MEMBER_BYTES_MAX + 1];
 };
 
+/* It leads to the whole value. */
+extern const struct reading_path reading_root;
+
 /* `member` is empty, a name, or a JSON pointer (RFC 6901). Returns NULL, or a static error message. */
 const char *reading_path_init(struct reading_path *self, const char *member);
+
+/* The grammar of readings; see json_parse.h. */
+struct json_parser reading_parser(struct json_text text);
 
 /* `name` has its quotes, and is empty for an element of an array. False stops the parser. */
 typedef bool (*reading_visit)(void *arg, struct json_text name, const struct reading_value *value);

@@ -38,6 +38,8 @@ struct scan {
     struct series_counter counter;
     size_t tail_size, counter_size; /* 0: the request has none */
     struct reading_path path;
+    struct versions_member member;
+    const struct reading_path *within; /* the path in the current version's text */
     struct corrections *corrections;
     struct table *table; /* NULL: it aggregates */
     enum sluice_status status;
@@ -229,7 +231,7 @@ static bool seek_previous(struct scan *self, struct json_text text)
     struct series_counter *counter = &self->counter;
     struct reading_value value;
     bool needs_more = counter->counter.numbers == 0 || ++counter->looked < SERIES_COUNTER_REACH;
-    if (reading_find(text, &self->path, &value) && reading_is_number(value.kind))
+    if (reading_find(text, self->within, &value) && reading_is_number(value.kind))
         needs_more &= counter_prepend(&counter->counter, value.number);
     if (!needs_more)
         self->tail.lookback = SERIES_LOOKBACK_NONE;
@@ -240,7 +242,7 @@ static bool seek_next(struct scan *self, struct json_text text)
 {
     struct series_counter *counter = &self->counter;
     struct reading_value value;
-    if (reading_find(text, &self->path, &value) && reading_is_number(value.kind))
+    if (reading_find(text, self->within, &value) && reading_is_number(value.kind))
         settle_held(counter, counter_retracts(&counter->counter, value.number));
     else if (++counter->looked < SERIES_COUNTER_REACH)
         return true;
@@ -252,7 +254,7 @@ static bool add_to_step(struct scan *self, uint64_t time, struct json_text text)
 {
     struct series_position *position = &self->request.position;
     struct reading_value value;
-    const bool is_number = reading_find(text, &self->path, &value) && reading_is_number(value.kind);
+    const bool is_number = reading_find(text, self->within, &value) && reading_is_number(value.kind);
     if (is_number && self->tail.lookback == SERIES_LOOKBACK_DUE) {
         self->tail.lookback = SERIES_LOOKBACK_RUNNING;
         return false;
@@ -284,7 +286,7 @@ static bool add_row(struct scan *self, const struct version *version, uint64_t t
     self->left--;
     if ((version->flags & VERSION_TOMBSTONE) != 0)
         return table_add(self->table, -time, text, NULL);
-    if (text.size > 0 && table_add(self->table, time, text, times_only ? NULL : &self->path))
+    if (text.size > 0 && table_add(self->table, time, text, times_only ? NULL : self->within))
         return true;
     (void)snprintf(self->slice->error, sizeof(self->slice->error),
                    "version %llu does not fit into columns, which take uncompressed JSON or numbers as text, with at "
@@ -308,7 +310,7 @@ static bool send_record(struct scan *self, uint64_t time, struct json_text text)
 static bool add_value(struct scan *self, uint64_t time, struct json_text text)
 {
     struct reading_value value;
-    return !reading_find(text, &self->path, &value) || value.kind == READING_MISSING || value.kind == READING_ARRAY ||
+    return !reading_find(text, self->within, &value) || value.kind == READING_MISSING || value.kind == READING_ARRAY ||
            send_record(self, time, value.text);
 }
 
@@ -320,7 +322,7 @@ static bool wants_states(const struct scan *self)
 static bool add_state(struct scan *self, const struct version *version, uint64_t time, struct json_text text)
 {
     char name[sizeof(self->state)] = "";
-    if (((version->flags & VERSION_TOMBSTONE) == 0 && !state_name_find(text, &self->path, name)) ||
+    if (((version->flags & VERSION_TOMBSTONE) == 0 && !state_name_find(text, self->within, name)) ||
         (self->has_state && strcmp(name, self->state) == 0))
         return true;
     if (!send_record(self, MAX(time, self->request.from_ns), (struct json_text){name, strlen(name)}))
@@ -403,6 +405,10 @@ static bool take(struct scan *self, const struct version *version, uint64_t time
         text.data = whole.value;
         owner = whole.owner;
     }
+    const bool is_member = needed && self->with_values && version->value == NULL;
+    if (is_member)
+        text = (struct json_text){self->member.text.data, self->member.text.size};
+    self->within = is_member ? &reading_root : &self->path;
     /* A camera's frames are thus counted without being read. */
     if (needed || version->value_size > CLOCK_WORK)
         self->request.position.eager = needed;
@@ -457,7 +463,7 @@ static bool visit(void *arg, const struct version *version)
         position->time = time;
     }
     self->visited++;
-    const uint32_t work = VERSION_WORK + (self->with_values ? version->value_size : 0);
+    const uint32_t work = VERSION_WORK + (version->value != NULL ? version->value_size : 0);
     if (version->owner == NULL && self->page_work < self->page_work_min)
         self->page_work += work;
     else
@@ -476,6 +482,12 @@ static bool sees_delayed(const struct scan *self)
     return (self->request.flags & SERIES_DELAYED) != 0 && machine_may_have_late(self->replica->machine);
 }
 
+static struct versions_member *member_of(struct scan *self)
+{
+    self->member.path = &self->path;
+    return self->with_values && self->detections == NULL && self->path.count > 0 ? &self->member : NULL;
+}
+
 static enum sluice_status walk_back(struct scan *self, struct slice key)
 {
     const struct series_tail *tail = &self->tail;
@@ -487,13 +499,15 @@ static enum sluice_status walk_back(struct scan *self, struct slice key)
                                                .delayed = sees_delayed(self),
                                                .retained = true,
                                                .descending = true,
-                                               .values = self->with_values};
+                                               .values = self->with_values,
+                                               .member = member_of(self)};
         return versions_object_history(self->replica->versions, key, &span, visit, self);
     }
     const struct versions_span span = {.version_to = tail->version != 0 ? tail->version - 1 : UINT64_MAX,
                                        .time_to = to,
                                        .descending = true,
-                                       .values = self->with_values};
+                                       .values = self->with_values,
+                                       .member = member_of(self)};
     return versions_history(self->replica->versions, key, &span, visit, self);
 }
 
@@ -506,13 +520,15 @@ static enum sluice_status walk_ahead(struct scan *self, struct slice key)
                                                .known = superseded__known(self->query),
                                                .delayed = sees_delayed(self),
                                                .retained = true,
-                                               .values = self->with_values};
+                                               .values = self->with_values,
+                                               .member = member_of(self)};
         return versions_object_history(self->replica->versions, key, &span, visit, self);
     }
     const struct versions_span span = {.version_from = self->tail.version + 1,
                                        .version_to = UINT64_MAX,
                                        .time_to = self->query->at,
-                                       .values = self->with_values};
+                                       .values = self->with_values,
+                                       .member = member_of(self)};
     return versions_history(self->replica->versions, key, &span, visit, self);
 }
 
@@ -543,6 +559,7 @@ static enum sluice_status walk(struct scan *self)
                                                .behind = position->version,
                                                .known = superseded__known(query),
                                                .values = self->with_values,
+                                               .member = member_of(self),
                                                .delayed = sees_delayed(self)};
         return versions_object_history(self->replica->versions, key, &span, visit, self);
     }
@@ -550,7 +567,8 @@ static enum sluice_status walk(struct scan *self)
                                        .version_to = UINT64_MAX,
                                        .time_from = position->version != 0 ? 0 : query->time_from,
                                        .time_to = MIN(query->time_to, query->at),
-                                       .values = self->with_values};
+                                       .values = self->with_values,
+                                       .member = member_of(self)};
     return history__walk(self->replica, key, &span, visit, self);
 }
 

@@ -153,9 +153,9 @@ struct cold {
     struct records *records;      /* … the record cache */
     struct key_filter *filter;
     struct span_cache *blocks;
-    uint32_t format;   /* that the store says it has */
-    uint64_t restores; /* see store_restores */
-    bool frozen;       /* `point` reads a snapshot */
+    _Atomic uint32_t format; /* that the store says it has */
+    uint64_t restores;       /* see store_restores */
+    bool frozen;             /* `point` reads a snapshot */
     /* A shard's own copy of this struct says what its reads may see. */
     uint64_t until;  /* records of later revisions belong to a snapshot that is not whole: they are not there */
     uint64_t gaps;   /* up to here revisions may be missing, beyond it none is */
@@ -383,7 +383,7 @@ enum sluice_status cold_clock_open(const struct cold *self, uint32_t group, stru
 bool cold_clock_current(const struct cold_clock *self, uint64_t *object_time, uint64_t *version);
 /* That version, if the page at hand has all that is asked for; else NOT_FOUND. */
 enum sluice_status cold_clock_version(struct cold_clock *self, uint64_t version, bool with_value,
-                                      struct version *out) SLUICE_MUST_CHECK;
+                                      struct versions_member *member, struct version *out) SLUICE_MUST_CHECK;
 /* The next one in the direction in which it was opened. */
 void cold_clock_next(struct cold_clock *self);
 /* NULL is fine. What ended the walk early, if anything did. */

@@ -162,10 +162,13 @@ static const struct page_row *row_at_hand(const struct cold_clock *self, const s
     return &cursor->page.rows[version - cursor->page.first];
 }
 
-enum sluice_status cold_clock_version(struct cold_clock *self, uint64_t version, bool with_value, struct version *out)
+enum sluice_status cold_clock_version(struct cold_clock *self, uint64_t version, bool with_value,
+                                      struct versions_member *member, struct version *out)
 {
     struct cursor *cursor = row_at_hand(self, &self->cursor, version) != NULL ? &self->cursor : self->late;
     const struct page_row *row = row_at_hand(self, cursor, version);
+    if (row != NULL && self->status == SLUICE_OK && cursor_member(cursor, row, member, out))
+        return SLUICE_OK;
     if (row != NULL && with_value && !cursor_load_row(cursor, row))
         return SLUICE_AGAIN;
     if (row == NULL || self->status != SLUICE_OK || (with_value && row->value == NULL))
@@ -213,22 +216,16 @@ static bool advance_in_run(struct cold_clock *self, const struct page_row *row)
 bool cold_clock_visit_run(struct cold_clock *self, const struct versions_span *span, uint64_t before,
                           versions_visit visit, void *arg)
 {
-    struct version version = {.key = self->key.data, .key_size = (uint32_t)self->key.size};
     while (run_is_next(self) && self->in_run.time < before && self->in_run.number >= span->version_from &&
            self->in_run.number <= span->version_to) {
         const struct page_row *row = cursor_row(&self->cursor);
-        if (span->values && (!cursor_load_row(&self->cursor, row) || row->value == NULL))
-            break;
-        version.content_type = row->type;
-        version.content_type_size = row->record.type_size;
-        version.value = span->values ? row->value : NULL;
-        version.value_size = row->record.value_size;
-        version.flags = row->record.flags;
-        version.version = self->in_run.number;
-        version.revision = row->record.revision;
-        version.time = row->record.time;
-        version.object_time = row->record.object_time;
-        version.operation = row->record.operation;
+        struct version version;
+        if (!cursor_member(&self->cursor, row, span->member, &version)) {
+            if (span->values && (!cursor_load_row(&self->cursor, row) || row->value == NULL))
+                break;
+            version = cursor_describe(&self->cursor, row);
+            version.value = span->values ? row->value : NULL;
+        }
         if (!visit(arg, &version))
             return false;
         if (!advance_in_run(self, row))

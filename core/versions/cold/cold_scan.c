@@ -179,9 +179,13 @@ static enum sluice_status history_step(struct cursor *cursor, const struct versi
     *in_span = span->descending ? time >= span->time_from : time <= span->time_to;
     if (!*in_span || time < span->time_from || time > span->time_to)
         return SLUICE_OK;
+    struct version version;
+    if (cursor_member(cursor, cursor_row(cursor), span->member, &version)) {
+        *more = visit(arg, &version);
+        return SLUICE_OK;
+    }
     if (span->values && !cursor_load_row(cursor, cursor_row(cursor)))
         return SLUICE_AGAIN;
-    struct version version;
     enum sluice_status status = cursor_version(cursor, span->values, &version);
     if (status != SLUICE_OK)
         return status;

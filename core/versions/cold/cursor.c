@@ -54,7 +54,7 @@ static void enter(struct cursor *self, bool newest)
     if (!self->valid)
         return;
     stored.data = rocksdb_iter_value(self->iterator, &stored.size);
-    self->loaded = false;
+    self->copy_state = COPY_UNREAD;
     self->page_status = page_decode(name, stored, &self->page);
     if (self->key.size > KEY_BYTES_MAX) {
         self->key.size = KEY_BYTES_MAX;
@@ -159,14 +159,37 @@ void cursor_prev(struct cursor *self)
     enter(self, false);
 }
 
+static bool read_copy(struct cursor *self)
+{
+    if (self->copy_state == COPY_UNREAD) {
+        self->copy_status = copy_read(&self->copies, self->cold, self->group, self->key, &self->page);
+        self->copy_state = COPY_READ;
+    }
+    return self->copy_status == SLUICE_OK;
+}
+
 enum sluice_status cursor_load(struct cursor *self)
 {
     if (self->page_status != SLUICE_OK || self->page.copy.size == 0)
         return self->page_status;
-    if (!self->loaded)
-        self->copy_status = copy_load(&self->copies, self->cold, self->group, self->key, &self->page);
-    self->loaded = true;
+    if (read_copy(self) && self->copy_state != COPY_HAS_VALUES)
+        self->copy_status = copy_values(&self->copies, self->cold, &self->page);
+    self->copy_state = COPY_HAS_VALUES;
     return self->copy_status;
+}
+
+bool cursor_member(struct cursor *self, const struct page_row *row, struct versions_member *member, struct version *out)
+{
+    if (member == nullptr || row->record.format != COLD_RECORD_COPIED || self->copy_state == COPY_HAS_VALUES ||
+        !read_copy(self))
+        return false;
+    if (self->copy_state != COPY_HAS_MEMBERS)
+        copy_member(&self->copies, &self->page, member->path, self->members);
+    self->copy_state = COPY_HAS_MEMBERS;
+    member->text = self->members[row - self->page.rows];
+    if (member->text.data != nullptr)
+        *out = cursor_describe(self, row);
+    return member->text.data != nullptr;
 }
 
 enum sluice_status cursor_copy(const struct cursor *self, struct cold_found *out)

@@ -19,10 +19,11 @@ struct cursor {
     rocksdb_readoptions_t *bounded; /* cursor_find's */
     bool keeps_state;               /* cursor_find reuses its iterator, and so sees no later state */
     struct copy_reader copies;
-    bool loaded; /* the page's copy has been read, with this result: */
+    enum { COPY_UNREAD, COPY_READ, COPY_HAS_MEMBERS, COPY_HAS_VALUES } copy_state;
     enum sluice_status copy_status;
     cold_key bound;
     struct page page;
+    struct slice members[PAGE_ROWS_MAX];
 };
 
 /* `options`: cold->walk, or cold->point if it only moves toward older versions of the keys that it seeks. */
@@ -66,6 +67,26 @@ enum sluice_status cursor_load(struct cursor *self) SLUICE_MUST_CHECK;
 static inline bool cursor_load_row(struct cursor *self, const struct page_row *row)
 {
     return row->value != NULL || row->record.format != COLD_RECORD_COPIED || cursor_load(self) != SLUICE_AGAIN;
+}
+
+/* Tries to read only this member of a row of the page, and then describes a version that has no owner and no value.
+ * `member` may be NULL, and must have the same path in each call. */
+bool cursor_member(struct cursor *self, const struct page_row *row, struct versions_member *member,
+                   struct version *out);
+/* Of a row of the page, likewise. */
+static inline struct version cursor_describe(const struct cursor *self, const struct page_row *row)
+{
+    return (struct version){.key = self->key.data,
+                            .key_size = (uint32_t)self->key.size,
+                            .content_type = row->type,
+                            .content_type_size = row->record.type_size,
+                            .value_size = row->record.value_size,
+                            .flags = row->record.flags,
+                            .version = self->page.first + (uint64_t)(row - self->page.rows),
+                            .revision = row->record.revision,
+                            .time = row->record.time,
+                            .object_time = row->record.object_time,
+                            .operation = row->record.operation};
 }
 
 /* Copies the version's record. */

@@ -345,8 +345,7 @@ void column_put_strings(struct column_writer *self, const struct slice *strings,
 
 /* ---- Reading ---- */
 
-/* Empty if the input is too short. */
-static struct slice get_bytes(struct column_reader *self, uint64_t size)
+struct slice column_get_bytes(struct column_reader *self, uint64_t size)
 {
     if (size > (uint64_t)(self->end - self->at)) {
         self->failed = true;
@@ -424,7 +423,7 @@ void column_get_numbers(struct column_reader *self, size_t count, uint64_t *out)
     }
     for (size_t i = 1; deltas && i < count; i++)
         out[i] += out[i - 1];
-    (void)get_bytes(self, howmany(bit, NBBY));
+    (void)column_get_bytes(self, howmany(bit, NBBY));
 }
 
 void column_get_near(struct column_reader *self, const uint64_t *reference, size_t count, uint64_t *out)
@@ -445,7 +444,7 @@ static bool get_places(struct column_reader *self, const uint64_t *sizes, size_t
     const uint64_t prefix = column_get_varint(self);
     if (longest > PLACES_MAX || prefix > longest || total > self->text_room)
         return false;
-    const uint8_t *low = get_bytes(self, longest).data, *widths = get_bytes(self, longest - prefix).data;
+    const uint8_t *low = column_get_bytes(self, longest).data, *widths = column_get_bytes(self, longest - prefix).data;
     for (size_t at = 0; !self->failed && at < longest - prefix; at++)
         self->failed = widths[at] > NBBY;
     if (self->failed)
@@ -460,7 +459,7 @@ static bool get_places(struct column_reader *self, const uint64_t *sizes, size_t
         self->text += sizes[i];
     }
     self->text_room -= total;
-    (void)get_bytes(self, howmany(bit, NBBY));
+    (void)column_get_bytes(self, howmany(bit, NBBY));
     return true;
 }
 
@@ -471,7 +470,7 @@ static bool get_measured(struct column_reader *self, uint8_t mode, size_t count,
     if (mode == STRINGS_PLACES)
         return get_places(self, sizes, count, out);
     for (size_t i = 0; i < count; i++)
-        out[i] = get_bytes(self, sizes[i]);
+        out[i] = column_get_bytes(self, sizes[i]);
     return mode == STRINGS_PLAIN;
 }
 
@@ -499,7 +498,7 @@ void column_get_strings(struct column_reader *self, size_t count, struct slice *
     const uint8_t mode = get_byte(self);
     struct slice same = {self->at, 0};
     if (mode == STRINGS_SAME)
-        same = get_bytes(self, column_get_varint(self));
+        same = column_get_bytes(self, column_get_varint(self));
     else if (mode == STRINGS_DICTIONARY ? get_dictionary(self, count, out) : get_measured(self, mode, count, out))
         return;
     else

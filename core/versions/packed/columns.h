@@ -34,6 +34,8 @@ struct column_reader {
     bool failed;
 };
 
+/* Empty if the input is too short. */
+struct slice column_get_bytes(struct column_reader *self, uint64_t size);
 uint64_t column_get_varint(struct column_reader *self);
 void column_get_numbers(struct column_reader *self, size_t count, uint64_t *out);
 void column_get_near(struct column_reader *self, const uint64_t *reference, size_t count, uint64_t *out);

@@ -5,6 +5,7 @@
 
 #include "core/base/crc.h"
 #include "core/versions/cold/nowait.h"
+#include "core/versions/packed/shredded.h"
 #include "core/versions/packed/span.h"
 #include "core/versions/values/files.h"
 
@@ -121,21 +122,61 @@ static enum sluice_status read_parts(struct copy_reader *self, const struct cold
     return nowait_missed() ? SLUICE_AGAIN : SLUICE_NOT_FOUND;
 }
 
-enum sluice_status copy_load(struct copy_reader *self, const struct cold *cold, uint32_t group, struct slice key,
-                             struct page *page)
+enum sluice_status copy_read(struct copy_reader *self, const struct cold *cold, uint32_t group, struct slice key,
+                             const struct page *page)
 {
-    const struct page_copy copy = page->copy;
     struct copy_name name;
     copy_name_init(&name, group, key, page->first + page->count - 1);
-    enum sluice_status status = bytes_reserve(&self->buffer, (size_t)copy.stored_size + copy.size);
+    enum sluice_status status = bytes_reserve(&self->buffer, page->copy.stored_size + (size_t)2 * page->copy.size);
     if (status == SLUICE_OK)
         status = read_parts(self, cold, &name, page);
     self->next = status == SLUICE_OK ? page->first + page->count : 0;
-    struct slice values = {self->buffer.data, copy.stored_size};
-    if (status == SLUICE_OK && copy.stored_size < copy.size)
-        status = span_decompress(cold->blocks, &values, self->buffer.data + copy.stored_size, copy.size);
-    if (status != SLUICE_OK || values.size != copy.size)
-        return status != SLUICE_OK ? status : SLUICE_CORRUPT;
+    return status;
+}
+
+/* False: the copy has another encoding. */
+static bool as_shredded(const struct copy_reader *self, const struct page *page, struct shredded *out)
+{
+    *out = (struct shredded){.stored = {self->buffer.data, page->copy.stored_size},
+                             .room = self->buffer.data + page->copy.stored_size,
+                             .size = page->copy.size};
+    for (const struct page_row *row = page->rows; row < page->rows + page->count; row++)
+        out->count += row->record.format == COLD_RECORD_COPIED;
+    return page->copy.stored_size < page->copy.size && shredded_has_mark(out->stored);
+}
+
+/* Puts the values of the page's rows in a row. */
+static enum sluice_status join_columns(const struct shredded *shredded, const struct page *page, struct slice *out)
+{
+    struct slice values[PAGE_ROWS_MAX], *next = values;
+    for (const struct page_row *row = page->rows; row < page->rows + page->count; row++)
+        if (row->record.format == COLD_RECORD_COPIED)
+            next++->size = row->record.value_size;
+    *out = (struct slice){shredded->room, page_copied_bytes(page->rows, page->count)};
+    return shredded_values(shredded, values) ? SLUICE_OK : SLUICE_CORRUPT;
+}
+
+static enum sluice_status decode(struct copy_reader *self, const struct cold *cold, const struct page *page,
+                                 struct slice *out)
+{
+    const struct page_copy copy = page->copy;
+    struct shredded shredded;
+    if (as_shredded(self, page, &shredded))
+        return join_columns(&shredded, page, out);
+    *out = (struct slice){self->buffer.data, copy.stored_size};
+    const enum sluice_status status =
+        copy.stored_size < copy.size
+            ? span_decompress(cold->blocks, out, self->buffer.data + copy.stored_size, copy.size)
+            : SLUICE_OK;
+    return status == SLUICE_OK && out->size != copy.size ? SLUICE_CORRUPT : status;
+}
+
+enum sluice_status copy_values(struct copy_reader *self, const struct cold *cold, struct page *page)
+{
+    struct slice values;
+    const enum sluice_status status = decode(self, cold, page, &values);
+    if (status != SLUICE_OK)
+        return status;
     for (size_t i = page->count; i-- > 0;)
         if (page->rows[i].record.format == COLD_RECORD_COPIED) {
             ASSERT(page->rows[i].record.value_size <= values.size); /* page_decode has checked their sum */
@@ -143,6 +184,15 @@ enum sluice_status copy_load(struct copy_reader *self, const struct cold *cold, 
             page->rows[i].value = (const uint8_t *)values.data + values.size;
         }
     return SLUICE_OK;
+}
+
+void copy_member(struct copy_reader *self, const struct page *page, const struct reading_path *path,
+                 struct slice out[PAGE_ROWS_MAX])
+{
+    struct shredded shredded;
+    const bool found = as_shredded(self, page, &shredded) && shredded_member(&shredded, path, out);
+    for (size_t i = page->count; i-- > 0;)
+        out[i] = found && page->rows[i].record.format == COLD_RECORD_COPIED ? out[--shredded.count] : (struct slice){};
 }
 
 void copy_reader_deinit(struct copy_reader *self)

@@ -1,10 +1,10 @@
 /* A page's copy holds the values of its rows with the format COLD_RECORD_COPIED. The log has a key's readings between
  * those of other keys; the copy has them in a row, where they compress well and a scan reads nothing else.
  *
- * It is a zstd frame, or the plain bytes if that is no longer, in parts ('A') that RocksDB keeps in its tables. It is
- * named after the page's last version and ends with the last value, so it still fits when the first rows are removed.
- * The entries keep the values too, and serve a reader whose page has been replaced. Frozen. Private to core/versions.
- */
+ * It is columns (shredded.h), a zstd frame, or the plain bytes if neither is shorter, in parts ('A') that RocksDB keeps
+ * in its tables. It is named after the page's last version and ends with the last value, so it still fits when the
+ * first rows are removed. The entries keep the values too, and serve a reader whose page has been replaced. Frozen.
+ * Private to core/versions. */
 #ifndef VERSIONS_PACKED_COPY_H
 #define VERSIONS_PACKED_COPY_H
 
@@ -44,9 +44,15 @@ struct copy_reader {
     uint64_t next; /* the first version of the page whose copy probably follows the iterator */
     struct bytes buffer;
 };
-/* Gives the page's rows their values, which are valid until the next call. NOT_FOUND: the page has been replaced. */
-enum sluice_status copy_load(struct copy_reader *self, const struct cold *cold, uint32_t group, struct slice key,
-                             struct page *page) SLUICE_MUST_CHECK;
+/* Reads the page's copy as it is stored. NOT_FOUND: the page has been replaced. */
+enum sluice_status copy_read(struct copy_reader *self, const struct cold *cold, uint32_t group, struct slice key,
+                             const struct page *page) SLUICE_MUST_CHECK;
+/* These two decode what was read, and their results are valid until the next call of any of the three. The first gives
+ * the page's rows their values. */
+enum sluice_status copy_values(struct copy_reader *self, const struct cold *cold, struct page *page) SLUICE_MUST_CHECK;
+/* Each row's scalar at the path. Its data is NULL where that needs the whole value. */
+void copy_member(struct copy_reader *self, const struct page *page, const struct reading_path *path,
+                 struct slice out[PAGE_ROWS_MAX]);
 void copy_reader_deinit(struct copy_reader *self);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "core/versions/cold/cursor.h"
 #include "core/versions/conversion/conversion.h"
+#include "core/versions/packed/shredded.h"
 #include "core/versions/packed/span.h"
 #include "core/versions/upkeep/renew.h"
 
@@ -39,7 +40,8 @@ struct packer {
     uint64_t convert_ns; /* of the next step */
     _Atomic struct conversion_progress progress;
     /* pages.c */
-    uint8_t copy[PAGE_COPY_BYTES_MAX], compressed[PAGE_COPY_BYTES_MAX];
+    uint8_t copy[PAGE_COPY_BYTES_MAX], compressed[PAGE_COPY_BYTES_MAX], columns[PAGE_COPY_BYTES_MAX];
+    struct shredder shredder;
 
     struct page_row rows[PACKER_ROWS];
     uint8_t scratch[PACKER_SCRATCH_BYTES];

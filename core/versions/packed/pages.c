@@ -18,6 +18,7 @@
 #define INLINE_BYTES      384u                         /* of values, for which a short page has room */
 #define SHORT_COPY_BYTES  (COPY_STORED_BYTES / 16 * 9) /* stored; below a half, it would be repacked again */
 #define COMPRESSION_LEVEL 1
+#define COLUMNS_SHARE     6u /* of the values' size, which zstd rarely beats by much */
 #define DEAD_SHARE        4u /* of a long copy, from which on it is rewritten */
 
 /* A page that is being written. */
@@ -148,20 +149,35 @@ static struct slice compress(struct packer *self, size_t size)
     return ZSTD_isError(got) ? (struct slice){self->copy, size} : (struct slice){self->compressed, got};
 }
 
+/* Columns are much quicker to scan, so zstd gets a try only where they are long. */
+static struct slice encode_values(struct store *store, const struct slice *values, size_t count, size_t size)
+{
+    struct packer *packer = store->packer;
+    struct slice columns = {packer->columns, 0};
+    if (store->cold.format >= SHREDDED_FORMAT && size > COLD_TABLE_BYTES_MAX)
+        columns.size = shredded_encode(&packer->shredder, values, count, packer->columns, size - 1);
+    if (columns.size > 0 && columns.size <= size / COLUMNS_SHARE)
+        return columns;
+    for (size_t i = 0, used = 0; i < count; used += values[i++].size)
+        memcpy(packer->copy + used, values[i].data, values[i].size);
+    const struct slice other = compress(packer, size);
+    return columns.size > 0 && columns.size <= other.size ? columns : other;
+}
+
 /* Encodes the page with a copy of so many bytes, and returns that as it is stored. */
 static struct slice make_copy(struct draft *self, size_t bytes_max, struct page_copy *out)
 {
-    struct packer *packer = self->store->packer;
-    size_t size = 0;
+    struct slice values[PAGE_ROWS_MAX];
+    size_t count = 0, size = 0;
     plan_copy(self, bytes_max);
     encode(self);
     for (const struct page_row *row = self->rows; row < self->rows + self->count; row++)
         if (row->record.format == COLD_RECORD_COPIED) {
-            ASSERT(row->value != NULL && size + row->record.value_size <= sizeof(packer->copy));
-            memcpy(packer->copy + size, row->value, row->record.value_size);
+            ASSERT(row->value != NULL && size + row->record.value_size <= PAGE_COPY_BYTES_MAX);
+            values[count++] = (struct slice){row->value, row->record.value_size};
             size += row->record.value_size;
         }
-    const struct slice stored = compress(packer, size);
+    const struct slice stored = encode_values(self->store, values, count, size);
     *out = (struct page_copy){(uint32_t)size, (uint32_t)stored.size, crc32c(stored.data, stored.size)};
     return stored;
 }

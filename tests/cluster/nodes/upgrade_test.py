@@ -58,7 +58,7 @@ def test_a_release_is_rolled_out_from_the_leader_of_the_map_on_and_no_request_fa
         identity = cluster.data(node) / "node.json"
         text = identity.read_text()
         identity.write_text(json.dumps({name: value for name, value in json.loads(text).items() if name != "crc32c"} | {"format": OLD_FORMAT}))
-        cluster.refused(node, "the local database has format 7, this release reads 6; use the release that wrote it")
+        cluster.refused(node, "the local database has format 8, this release reads 7; use the release that wrote it")
         identity.write_text(text)
         cluster.replace(node, NEXT, NEXT_LEVEL)
         writers.verify(cluster.http())

@@ -1,11 +1,13 @@
-/* Columns, pages, blocks and directories. The input is encoded and must come back. The decoders then get that encoding
- * with some bytes changed, and the input itself, both with their checksums put right. */
+/* Columns, pages, copies, blocks and directories. The input is encoded and must come back. The decoders then get that
+ * encoding with some bytes changed, and the input itself, both with their checksums put right. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "core/base/crc.h"
 #include "core/versions/packed/page.h"
+#include "core/versions/packed/shredded.h"
 #include "core/versions/packed/span.h"
 
 #define INPUT_BYTES_MAX 4096u
@@ -21,6 +23,26 @@ static bool same(const void *a, const void *b, size_t size)
     return size == 0 || memcmp(a, b, size) == 0;
 }
 
+static struct slice values[PAGE_ROWS_MAX]; /* of the last copy */
+static size_t value_count;
+
+static bool decode_copy(struct slice stored, struct slice *out)
+{
+    struct reading_path path;
+    struct shredded input = {.stored = stored, .count = value_count, .size = 1};
+    for (size_t i = 0; i < value_count; i++)
+        input.size += values[i].size;
+    input.room = malloc(2 * input.size);
+    ASSERT(reading_path_init(&path, "/1") == NULL);
+    bool good = shredded_member(&input, &path, out);
+    memcpy(out, values, value_count * sizeof(*out));
+    good &= shredded_values(&input, out);
+    for (size_t i = 0; good && i < value_count; i++)
+        good = same(out[i].data, values[i].data, values[i].size);
+    free(input.room);
+    return good;
+}
+
 /* From a copy of the exact size, so that the sanitizer sees a read beyond it. */
 static void decode_as_anything(const uint8_t *data, size_t size)
 {
@@ -30,6 +52,7 @@ static void decode_as_anything(const uint8_t *data, size_t size)
     const struct slice stored = {copy, size};
     if (block_decode(stored, 1, &block) == SLUICE_OK)
         free(block);
+    (void)decode_copy(stored, (struct slice[PAGE_ROWS_MAX]){});
     if (size >= COLD_SEAL_BYTES)
         cold__seal(name, copy, size);
     if (page_decode(name, stored, &page) == SLUICE_OK)
@@ -93,6 +116,26 @@ static size_t try_page(const uint64_t *numbers, const struct slice *strings, siz
                same(page.rows[i].type, rows[i].type, rows[i].record.type_size) &&
                (rows[i].value == NULL || same(page.rows[i].value, rows[i].value, strings[i].size)));
     return size;
+}
+
+/* The strings become scalars: as they are if they are valid ones, or else their sizes as text. */
+static size_t try_copy(const struct slice *strings, size_t count)
+{
+    static struct shredder shredder;
+    static char texts[PAGE_ROWS_MAX][128];
+    for (size_t i = 0; i < count; i++) {
+        const struct json_text text = {strings[i].data, strings[i].size};
+        struct reading_value value;
+        const int size =
+            reading_find(text, &reading_root, &value) && value.kind < READING_OBJECT
+                ? snprintf(texts[i], sizeof(texts[i]), "[%zu,%.*s]", i, (int)value.text.size, value.text.data)
+                : snprintf(texts[i], sizeof(texts[i]), "[%zu,\"%zu\"]", i, text.size);
+        values[i] = (struct slice){texts[i], (size_t)size};
+    }
+    value_count = count;
+    const size_t size = shredded_encode(&shredder, values, count, encoded, sizeof(encoded));
+    ASSERT(size == 0 || decode_copy((struct slice){encoded, size}, (struct slice[PAGE_ROWS_MAX]){}));
+    return MAX(size, 1);
 }
 
 /* A put, of which one byte may be off. */
@@ -165,6 +208,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     decode_as_anything(data, size);
     try_columns(numbers, strings, count);
     mutate(try_page(numbers, strings, count), choices + 3);
+    mutate(try_copy(strings, count), choices + 3);
     mutate(try_block(numbers, strings, count), choices + 3);
     mutate(try_directory(numbers, count), choices + 3);
     return 0;

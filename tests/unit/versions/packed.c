@@ -264,6 +264,29 @@ static bool digest_version(void *arg, const struct version *version)
     return true;
 }
 
+struct walked {
+    uint32_t *digest;
+    const struct versions_member *member; /* not NULL: it counts instead of the value */
+};
+
+static bool digest_walked(void *arg, const struct version *version)
+{
+    const struct walked *self = arg;
+    struct version bare = *version;
+    struct reading_value found;
+    if (self->member == NULL)
+        return digest_version(self->digest, version);
+    if (version->value == NULL) {
+        *self->digest = crc32c_extend(*self->digest, self->member->text.data, self->member->text.size);
+        packed.lone_members++;
+    } else if (reading_find((struct json_text){version->value, version->value_size}, self->member->path, &found) &&
+               found.kind != READING_MISSING) {
+        *self->digest = crc32c_extend(*self->digest, found.text.data, found.text.size);
+    }
+    bare.value = NULL;
+    return digest_version(self->digest, &bare);
+}
+
 static bool take_number(void *arg, const struct version *version)
 {
     *(uint64_t *)arg = version->version;
@@ -290,19 +313,24 @@ uint64_t packed_answer(struct versions *versions, enum question question, struct
     const uint64_t from = logged->entry.time / 1000000 * 1000000, to = from + random_below(&random, 400000000);
     const bool descending = random_below(&random, 2), values = random_below(&random, 2),
                all = random_below(&random, 4) == 0;
-    const struct versions_span span = {0, UINT64_MAX, all ? 0 : from, to, descending, values};
+    struct reading_path path;
+    struct versions_member second = {.path = &path}, *member = values && from % 3000000 == 0 ? &second : NULL;
+    CHECK(reading_path_init(&path, "/1") == NULL);
+    const struct versions_span span = {0, UINT64_MAX, all ? 0 : from, to, descending, values, member};
     const struct versions_timeline timeline = {.from = all ? 0 : from,
                                                .to = to,
                                                .delayed = random_below(&random, 2),
                                                .descending = descending,
-                                               .values = values};
+                                               .values = values,
+                                               .member = member};
     struct version version;
     uint32_t digest = 0;
+    struct walked walked = {&digest, member};
     enum sluice_status status;
     if (question == HISTORY)
-        status = versions_history(versions, key, &span, digest_version, &digest);
+        status = versions_history(versions, key, &span, digest_walked, &walked);
     else if (question == TIMELINE)
-        status = versions_object_history(versions, key, &timeline, digest_version, &digest);
+        status = versions_object_history(versions, key, &timeline, digest_walked, &walked);
     else if (question == LIST)
         status = versions_list(versions, &(struct versions_range){.prefix = key, .at = to, .values = values},
                                digest_version, &digest);

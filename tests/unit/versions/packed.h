@@ -32,10 +32,11 @@ extern struct packed {
         uint32_t count;
     } log[ENTRIES_MAX]; /* by revision */
     uint64_t last, time;
-    bool disorder;       /* some event times go back */
-    bool json;           /* most values from 24 bytes on are arrays of numbers */
-    uint32_t outbox;     /* not 0: entries are commits of runs with so many further bytes */
-    uint32_t late_every; /* not 0: one of so many versions is late */
+    uint64_t lone_members; /* that walks have got without their values */
+    bool disorder;         /* some event times go back */
+    bool json;             /* most values from 24 bytes on are arrays of numbers */
+    uint32_t outbox;       /* not 0: entries are commits of runs with so many further bytes */
+    uint32_t late_every;   /* not 0: one of so many versions is late */
     char keys[KEYS][16];
     struct floor_mark floors[KEYS];
     struct versions_retention retention;

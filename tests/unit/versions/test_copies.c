@@ -311,3 +311,13 @@ Test(copies, the_same_with_a_conversion_of_many_stretches)
 {
     work_across_an_upgrade((uint64_t)16 * KIB);
 }
+
+Test(copies, a_walk_reads_one_member_of_rows_with_one_shape)
+{
+    begin();
+    report(256, true, ROUNDS / 2);
+    twin_settle(&packed.stored);
+    packed_compare_reads(600);
+    cr_assert_gt(packed.lone_members, 0);
+    packed_end();
+}

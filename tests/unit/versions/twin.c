@@ -70,6 +70,7 @@ void twin_reopen(struct twin *self)
                                             .free_bytes = self->free_bytes,
                                             .value_device = self->value_device};
         cr_assert_eq(store_open(&store, &self->store, error, sizeof(error)), SLUICE_OK, "%s", error);
+        cr_assert_eq(store_use_format(self->store, release_formats_latest()->store), SLUICE_OK);
         options.store = self->store;
     }
     if (self->kind == TWIN_EVICTED)
