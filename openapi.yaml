@@ -606,6 +606,8 @@ paths:
             application/x-ndjson:
               schema: {description: "One version per line. A value over 64 MiB has `truncated: true` and a `url` instead of `data`.", type: string}
               x-line: {$ref: "#/components/schemas/StreamedVersion"}
+            application/vnd.sluice.columns:
+              schema: {description: "A page as columns, which /v1/history describes.", type: string}
             multipart/mixed:
               schema: {description: "One part per version, with Content-Type, Content-Encoding if it has one, Content-Length, ETag, Sluice-Version, Sluice-Revision, Sluice-Time and Sluice-Object-Time. A tombstone has `Sluice-Deleted: true`. A value over 64 MiB is left out, and `Sluice-Truncated-Size` gives its size.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -616,6 +618,7 @@ paths:
         "410": {$ref: "#/components/responses/Gone"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -1025,6 +1028,13 @@ paths:
       description: >-
         The result includes deletes and is complete up to `to`. In a stream, each version has a cursor from which
         another request can resume.
+
+
+        With `Accept: application/vnd.sluice.columns`, the response is one page with its values, framed as at
+        /v1/columns. The values must be uncompressed JSON other than arrays, within the limits there; otherwise the response is 422.
+        The data has the number of versions and the size of their labels (u32 each); their numbers, their event times, and
+        the offsets of their keys with the end of the last one (i64 each); a byte each with 1 for deleted and 2 for late; the keys;
+        the labels as a JSON array of objects with `row` and `labels`; padding to 8 bytes; and blocks with the commit timestamps and values.
       parameters:
         - {name: prefix, in: query, description: Only keys that start with these bytes., schema: {type: string, maxLength: 1024}}
         - {name: from, in: query, description: "Inclusive start time. Without it, the result has all retained versions, and a page's `gaps` name the pools that lack some.", schema: {type: string}}
@@ -1049,6 +1059,8 @@ paths:
             application/x-ndjson:
               schema: {description: "One version per line, with `cursor`.", type: string}
               x-line: {$ref: "#/components/schemas/PrefixHistoryLine"}
+            application/vnd.sluice.columns:
+              schema: {description: "A page as columns, which /v1/history describes.", type: string}
             multipart/mixed:
               schema: {description: "One part per version, as in an object's history, plus Content-Location and Sluice-Cursor.", type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1057,6 +1069,7 @@ paths:
         "410": {$ref: "#/components/responses/Gone"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}

@@ -11,7 +11,8 @@
     "_watch _writes"
 
 #define ARROW_MODULES                                                                                                  \
-    "arrow/__init__ arrow/_batches arrow/_history arrow/_library arrow/_records arrow/_stream arrow/_types"
+    "arrow/__init__ arrow/_batches arrow/_history arrow/_library arrow/_records arrow/_stream arrow/_types "           \
+    "arrow/_versions"
 
 #define SIGNAL_MODULES "signals/__init__ signals/_join signals/_wav"
 

@@ -21,8 +21,8 @@ from ._errors import CallFailed, Error, Forbidden, Gone, TooLarge, Unavailable, 
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
 from ._query import Query, Row
-from ._remote import API_CLOCK, RemoteSource
-from ._source import portions
+from ._remote import API_CLOCK, RemoteSource, history_query, range_query
+from ._source import Unsuited, portions
 from ._time import Clock, Time
 from ._watch import Watch
 from ._writes import Ack, Copy, Delete, Match, Patch, PatchFormat, Put, Write
@@ -326,6 +326,7 @@ class Client:
         The result is an iterator, and an Arrow stream for DuckDB, Polars and PyArrow."""
         is_part = values and any(each is not None for each in (start, end, limit, labels))
         return History(lambda: self._history(key, start, end, prefix, clock, descending, limit, values, labels),
+                       lambda: self._history_columns(key, start, end, prefix, clock, descending, limit, values, labels),
                        lambda: [*map(self.tensor, self._sampled_keys(key, prefix))] if is_part else [])
 
     def _sampled_keys(self, key: str | None, prefix: str | None) -> Iterator[str]:
@@ -336,20 +337,32 @@ class Client:
                 pages = self._source.pages("/v1/objects", {"prefix": prefix}, "objects", SAMPLED_KEYS)
                 yield from (each["key"] for page in pages for each in page["objects"])
 
-    def _history(self, key: str | None, start: Time | None, end: Time | None, prefix: str | None, clock: Clock, descending: bool,
-                 limit: int | None, values: bool, labels: _labels.Filter | None) -> Generator[Object, None, None]:
+    def _history_bounds(self, key: str | None, start: Time | None, end: Time | None, prefix: str | None, clock: Clock,
+                        descending: bool) -> tuple[Clock, int | None, int | None]:
         clock = _time.check_clock(clock)
         if (key is None) == (prefix is None):
             raise TypeError("history takes either a key or a prefix")
         if prefix is not None and descending:
             raise ValueError("a prefix can only be read in ascending order")
         low, high = (self._resolve(each, clock, key or prefix or "") for each in (start, end))
+        return clock, low, high
+
+    def _history_columns(self, key: str | None, start: Time | None, end: Time | None, prefix: str | None, clock: Clock, descending: bool,
+                         limit: int | None, values: bool, labels: _labels.Filter | None) -> Iterator[memoryview]:
+        clock, low, high = self._history_bounds(key, start, end, prefix, clock, descending)
+        if not values or high == 0:
+            raise Unsuited
+        if key is None:
+            return self._source.columns("/v1/history", range_query(prefix, clock, low, high, _labels.requirements(labels)), limit)
+        return self._source.columns(_http.path("history", key), history_query(clock, low, high, descending, _labels.requirements(labels)), limit)
+
+    def _history(self, key: str | None, start: Time | None, end: Time | None, prefix: str | None, clock: Clock, descending: bool,
+                 limit: int | None, values: bool, labels: _labels.Filter | None) -> Generator[Object, None, None]:
+        clock, low, high = self._history_bounds(key, start, end, prefix, clock, descending)
         if high == 0:  # which to the store means that there is no bound
             return
         required = _labels.requirements(labels)
-        first_name, last_name = ("object_from", "object_to") if clock == "event" else ("from", "to")
-        query: dict[str, object] = {"prefix": prefix, first_name: _time.to_text(low) if low else None,
-                                    last_name: _time.to_text(high) if high else None, "label": required}
+        query = range_query(prefix, clock, low, high, required)
         if prefix is not None and values:
             query, limit = yield from self._source.small_changes(query, limit)
         for retries in reversed(range(HISTORY_ATTEMPTS)):

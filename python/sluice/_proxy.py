@@ -12,7 +12,7 @@ import urllib.request
 import warnings
 
 # The rules of core/base/http_client.c.
-_GATEWAY_TYPES = ("application/json", "application/x-ndjson", "application/vnd.sluice.backup", "multipart/mixed", "text/event-stream")
+_GATEWAY_TYPES = ("application/json", "application/x-ndjson", "application/vnd.sluice.columns", "application/vnd.sluice.backup", "multipart/mixed", "text/event-stream")
 _PROXY_REFUSALS = (400, 401, 403, 408, 413, 414, 429, 431)
 
 

@@ -33,6 +33,15 @@ def _text(time: int | None) -> str | None:
     return None if time is None else to_text(time)
 
 
+def history_query(clock: Clock, start: int | None, end: int | None, descending: bool, labels: list[str] | None) -> dict[str, object]:
+    return {"clock": API_CLOCK[clock], "from": _text(start), "to": _text(end), "order": "desc" if descending else None, "label": labels}
+
+
+def range_query(prefix: str | None, clock: Clock, start: int | None, end: int | None, labels: list[str] | None) -> dict[str, object]:
+    first_name, last_name = ("object_from", "object_to") if clock == "event" else ("from", "to")
+    return {"prefix": prefix, first_name: _text(start or None), last_name: _text(end or None), "label": labels}
+
+
 def _parts(response: _http.Response) -> Iterator[tuple[bytes, bytes]]:
     """The ETag and value of each part of a multipart history."""
     stream = io.BufferedReader(response, 4096)  # type: ignore[arg-type]
@@ -124,10 +133,24 @@ class RemoteSource(Source):
                 break
         return query, limit
 
+    def columns(self, path: str, query: dict[str, object], limit: int | None) -> Iterator[memoryview]:
+        """The pages of a history as columns. Raises Unsuited for any refusal, so that the other readers alone report errors."""
+        cursor = None
+        while cursor != "" and (limit is None or limit > 0):
+            # With `data`, a gateway that has no columns refuses the request.
+            page: dict[str, object] = {**query, "cursor": cursor, "limit": min(limit or PAGE_MAX, PAGE_MAX), "data": True, "truncate": True}
+            try:
+                data, cursor = self._get(path, page, {"Accept": "application/vnd.sluice.columns"}, _scanned)
+            except Unavailable:  # which has used up the timeout
+                raise
+            except Error:
+                raise Unsuited from None
+            limit = limit and limit - int.from_bytes(data[:4], "little")
+            yield data
+
     def history(self, key: str, clock: Clock, start: int | None, end: int | None, *, descending: bool = False,
                 limit: int | None = None, labels: list[str] | None = None) -> Iterator[Object]:
-        query: dict[str, object] = {"clock": API_CLOCK[clock], "from": _text(start), "to": _text(end), "order": "desc" if descending else None}
-        found = self.changes(_http.path("history", key), {**query, "label": labels}, limit)
+        found = self.changes(_http.path("history", key), history_query(clock, start, end, descending, labels), limit)
         try:
             yield from itertools.islice(found, 1)
         except NotFound:

@@ -10,6 +10,7 @@
 #include "gateway/service/sample.h"
 #include "gateway/service/times.h"
 #include "gateway/text/media.h"
+#include "gateway/text/version_columns.h"
 
 #define STREAM_PAGE 64u   /* versions asked for at once while streaming */
 #define RANGE_PAGE  1000u /* the same over many keys, where each page asks all shards */
@@ -107,7 +108,7 @@ void list__run(struct request *request)
  */
 
 #define BOUNDARY_BYTES 48u
-enum format { FORMAT_JSON, FORMAT_NDJSON, FORMAT_MULTIPART };
+enum format { FORMAT_JSON, FORMAT_COLUMNS, FORMAT_NDJSON, FORMAT_MULTIPART };
 
 struct history_state {
     struct stream stream;
@@ -198,6 +199,8 @@ static bool read_range_filter(struct request *request, struct range_filter *out)
 
 static enum format wanted_format(const struct request *request)
 {
+    if (parse_accepts(request->headers.accept, VERSION_COLUMNS_TYPE))
+        return FORMAT_COLUMNS;
     if (parse_accepts(request->headers.accept, "multipart/mixed"))
         return FORMAT_MULTIPART;
     return parse_accepts(request->headers.accept, "application/x-ndjson") ? FORMAT_NDJSON : FORMAT_JSON;
@@ -238,6 +241,28 @@ static void on_history(void *arg, const struct sluice_answer *answer)
     emit_cursor(&json, "cursor", answer->cursor);
     emit_char(&json, '}');
     reply__json(request, 200, &json);
+}
+
+static void on_columns(void *arg, const struct sluice_answer *answer)
+{
+    struct request *request = arg;
+    struct emit body = {0};
+    if (answer->status != SLUICE_OK) {
+        reply__answer_problem(request, answer);
+        return;
+    }
+    const struct sluice_object *unfit = version_columns_emit(&body, answer);
+    if (unfit != NULL) {
+        emit_free(&body);
+        reply__problem(
+            request, SLUICE_UNPROCESSABLE,
+            "version %llu of %.*s does not fit into columns, which take uncompressed JSON other than arrays, "
+            "with at most 64 KiB and 256 distinct members; ask for application/x-ndjson instead",
+            (unsigned long long)unfit->version, (int)unfit->key_size, unfit->key);
+        return;
+    }
+    reply__closed(request, answer);
+    reply__response(request, 200, reply__json_response(&body, VERSION_COLUMNS_TYPE));
 }
 
 /* --- History, streamed
@@ -485,13 +510,15 @@ void history__run(struct request *request)
         !valid(request, sample_init(&sample, &history, service_text(call, "from") != NULL, service_number(call, "step"),
                                     service_text(call, "versions"))))
         return;
-    if (wanted_format(request) != FORMAT_JSON)
+    const bool columns = wanted_format(request) == FORMAT_COLUMNS;
+    history.values = columns;
+    if (wanted_format(request) != FORMAT_JSON && !columns)
         stream_history(request, wanted_format(request), &history, &sample, NULL, history.limit);
     else if (sample_active(&sample))
         reply__problem(request, SLUICE_INVALID,
                        "step and versions need \"Accept: multipart/mixed\" or \"Accept: application/x-ndjson\"");
     else
-        service_history(call, &history, on_history, request);
+        service_history(call, &history, columns ? on_columns : on_history, request);
 }
 
 void range__run(struct request *request)
@@ -500,10 +527,12 @@ void range__run(struct request *request)
     struct range_filter where;
     if (!read_range_filter(request, &where))
         return;
-    if (wanted_format(request) == FORMAT_JSON)
-        service_range(&request->call, &range, &where, on_history, request);
-    else if (range.gaps && wanted_format(request) == FORMAT_MULTIPART)
+    const enum format format = wanted_format(request);
+    range.values = format == FORMAT_COLUMNS;
+    if (range.gaps && (format == FORMAT_MULTIPART || format == FORMAT_COLUMNS))
         reply__problem(request, SLUICE_INVALID, "gaps=true needs JSON or \"Accept: application/x-ndjson\"");
+    else if (format == FORMAT_JSON || format == FORMAT_COLUMNS)
+        service_range(&request->call, &range, &where, format == FORMAT_JSON ? on_history : on_columns, request);
     else
-        stream_history(request, wanted_format(request), NULL, NULL, &where, range.limit);
+        stream_history(request, format, NULL, NULL, &where, range.limit);
 }

@@ -29,6 +29,7 @@ COLUMN_ROWS = 65536  # in a batch of arrays
 OBJECT_ROWS, OBJECT_BYTES = 4096, 4 << 20  # in a batch of Python objects
 VERSION_BYTES = 512 << 10  # of a batch's values before they are parsed
 SAMPLE_BYTES = 4 << 20  # of a key's oldest columns, which decide the types of its slices
+SUPERSEDED = "sluice/superseded"
 
 _parse_json = json.JSONDecoder().raw_decode
 
@@ -51,7 +52,7 @@ def _named(tensors: Iterable[str], parts: Iterable[dict[str, Any]]) -> dict[str,
 
 # From the store's columns.
 
-def _cells(column: Column) -> Any:
+def cells_of(column: Column) -> Any:
     numpy, whole = need("numpy"), column.kinds == INTEGER
     if column.others is None:
         missing = column.kinds == MISSING
@@ -66,7 +67,7 @@ def _table_cells(table: Table, dtype: Any) -> dict[str, Any]:
     if not own.kinds.any():
         return {}
     if table.has_only(OBJECT):
-        return {name: _cells(column) for name, column in table.members().items()}
+        return {name: cells_of(column) for name, column in table.members().items()}
     if dtype is None and own.kinds.max() == OTHER:
         cells = need("numpy").where((own.kinds == INTEGER) | (own.kinds == FLOAT), own.numbers, own.others).tolist()
         return {"value": cells} if any(each is not None for each in cells) else {}
@@ -244,7 +245,7 @@ def sample_of_versions(keys: list[Tensor]) -> dict[str, Sample]:
     """The columns of all these keys together. Unlike a tensor, a history keeps bare integers."""
     def cells(table: Table) -> dict[str, Any]:
         own = table.columns[None]
-        return {"value": _cells(own)} if MISSING < own.kinds.max(initial=MISSING) <= OTHER else _table_cells(table, None) if table.has_only(OBJECT) else {}
+        return {"value": cells_of(own)} if MISSING < own.kinds.max(initial=MISSING) <= OTHER else _table_cells(table, None) if table.has_only(OBJECT) else {}
 
     samples: dict[str, Sample] = {}
     for whole in keys:
@@ -261,7 +262,7 @@ def from_versions(versions: Iterable[Object]) -> Iterator[Batch]:
     for portion in portions(map(_inflated, versions), VERSION_BYTES, OBJECT_ROWS):
         empty = False
         columns = [[*map(operator.attrgetter(name), portion)] for name in ("key", "version", "time_ns", "object_time_ns", "deleted", "late")]
-        columns += [["sluice/superseded" in each.labels for each in portion], [json.dumps(each.labels) if each.labels else "{}" for each in portion]]
+        columns += [[SUPERSEDED in each.labels for each in portion], [json.dumps(each.labels) if each.labels else "{}" for each in portion]]
         yield Batch({name: numpy.array(cells, dtype) if dtype else cells for (name, dtype), cells in zip(dtypes.items(), columns, strict=True)},
                     _value_cells([*map(_value, portion)]))
     if empty:

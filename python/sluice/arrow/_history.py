@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 from .._objects import Object
@@ -14,9 +14,10 @@ if TYPE_CHECKING:
 class History(Generator[Object, None, None]):
     """A generator of versions. As an Arrow stream it has all of them, also those that were iterated over."""
 
-    def __init__(self, read: Callable[[], Generator[Object, None, None]], whole: Callable[[], list[Tensor]]) -> None:
-        """`whole` gives the keys that these versions are a part of, whose types they take."""
-        self._read, self._versions, self._whole = read, read(), whole
+    def __init__(self, read: Callable[[], Generator[Object, None, None]], columns: Callable[[], Iterator[memoryview]],
+                 whole: Callable[[], list[Tensor]]) -> None:
+        """`columns` gives the same versions as pages of columns. `whole` gives the keys that they are a part of, whose types they take."""
+        self._read, self._versions, self._columns, self._whole = read, read(), columns, whole
 
     def send(self, value: None) -> Object:
         return self._versions.send(value)
@@ -25,6 +26,7 @@ class History(Generator[Object, None, None]):
         return self._versions.throw(*error)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        from . import _batches, _stream
+        from . import _batches, _stream, _versions
 
-        return _stream.export(self, lambda: _batches.from_versions(self._read()), sample=lambda: _batches.sample_of_versions(self._whole()))
+        return _stream.export(self, lambda: _versions.from_pages(self._columns()), lambda: _batches.from_versions(self._read()),
+                              sample=lambda: _batches.sample_of_versions(self._whole()))

@@ -1,6 +1,6 @@
 """Finds the Arrow type that holds all of a column's cells, and converts them.
 
-Cells come in batches. A batch is a list, in which None is a null, or a NumPy array, which may be masked."""
+Cells come in batches. A batch is a list, in which None is a null, a NumPy array, which may be masked, or Texts."""
 
 from __future__ import annotations
 
@@ -26,6 +26,13 @@ class Type(NamedTuple):
     children: tuple[tuple[str, Type], ...] = ()
     size: int = 0
     """Of a list, if it is fixed."""
+
+
+class Texts:
+    """A batch of text without nulls, in Arrow's own layout."""
+
+    def __init__(self, offsets: Any, data: bytes) -> None:
+        self.offsets, self.data = offsets, data
 
 
 def plain(value: Any) -> Any:
@@ -101,6 +108,8 @@ class Survey:
     def add(self, cells: Any) -> None:
         if isinstance(cells, list):
             self._add_objects(cells)
+        elif isinstance(cells, Texts):
+            self._kinds.add("text")
         elif cells.ndim > 1:
             self._add_lists(cells, len(cells), {cells.shape[1]})
         elif not need("numpy").ma.getmask(cells).all() or not len(cells):
@@ -205,6 +214,8 @@ class Builder(NamedTuple):
 
     def array(self, of: Type, cells: Any) -> Any:
         numpy = need("numpy")
+        if isinstance(cells, Texts):
+            return self.library.array(self.schema(of), len(cells.offsets) - 1, [None, cells.offsets, cells.data], [])
         if of.kind in ("text", "bytes", "struct") or (of.kind == "list" and getattr(cells, "ndim", 0) == 1):
             cells = _as_list(cells)
         nulls = numpy.array([each is None for each in cells], bool) if isinstance(cells, list) else numpy.ma.getmask(cells)

@@ -132,6 +132,10 @@ def objects(port):
     call(port, "GET", "/v1/history/farm/cow", 200)
     call(port, "GET", "/v1/history/farm/cow?order=sideways", 400)
     call(port, "GET", "/v1/history/farm/none", 404)
+    call(port, "PUT", "/v1/objects/columns/list", 201, b"[1]", JSON)
+    for history in "/v1/history/columns/list?limit=9", "/v1/history?prefix=columns/":
+        call(port, "GET", history, 422, headers=["Accept: application/vnd.sluice.columns"])
+        call(port, "GET", history + "&label=none", 200, headers=["Accept: application/vnd.sluice.columns"])
     call(port, "PUT", "/v1/objects/meter", 201, b"7", JSON)
     for target, status in (("aggregates/meter?step=1h&clock=object", 200), ("aggregates/meter?step=1", 400), ("aggregates/farm/none?step=1h", 404),
                            ("aggregates?step=1h&limit=1", 200), ("aggregates", 400), ("columns/meter", 200), ("columns/meter?limit=0", 400),

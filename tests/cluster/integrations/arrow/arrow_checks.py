@@ -13,6 +13,7 @@ import random
 import subprocess
 import tracemalloc
 import uuid
+import warnings
 
 import duckdb
 import numpy
@@ -22,6 +23,7 @@ import pytest
 import sluice
 from random_readings import random_slice, store_random_readings
 from sluice import _bulk, _remote
+from sluice._source import Unsuited
 from sluice.arrow import _batches, _records
 
 pytestmark = pytest.mark.filterwarnings("error::sluice.InputWarning")
@@ -232,6 +234,52 @@ def test_a_history_parses_json_in_every_spelling(key):
         client.put(f"{key}/a", value, "application/json" + parameter, content_encoding=encoding)
     for history in client.history(f"{key}/a"), client.history(prefix=f"{key}/"):
         assert polars.DataFrame(history)["a", "value"].rows() == [*((a, None) for a in range(1, 7)), (None, '{"a":7} {}')]
+
+
+def read_both_ways(monkeypatch, **options):
+    """The history's rows, which must not depend on the way, and whether it came as columns alone."""
+    def refuse(*_):
+        raise Unsuited
+
+    def read():
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            table = polars.DataFrame(client.history(**options))
+        return table.schema, repr(table.rows())
+
+    with monkeypatch.context() as patch:
+        patch.setattr("sluice._remote.RemoteSource.columns", refuse)
+        wanted = read()
+    with monkeypatch.context() as patch:
+        patch.setattr("sluice.Client._history", lambda *arguments, read=sluice.Client._history: (calls.append(1), read(*arguments))[1])
+        calls = []
+        assert read() == wanted, options
+    return len(calls) == 1
+
+
+def test_a_history_that_comes_as_columns_equals_one_that_python_parses(key, monkeypatch):
+    monkeypatch.setattr("sluice._remote.PAGE_MAX", 7)
+    draw, start = random.Random(1), 1_700_000_000 * 10**9
+    for i in range(90):
+        name, time = f"{key}/é{i % 3}", start + draw.randrange(40) * 10**9
+        members = {"n": draw.choice([1, 2.5, None]), "big": 2**60 + i, "on": i % 2 == 0, "name": f"ü{i}", "at": {"x": [i, 0.5]}, f"m{i // 30}": i}
+        value = draw.choice([dict(draw.sample([*members.items()], draw.randrange(7)))] * 5 + [i, 0.5, None])
+        if i % 11 == 10:
+            client.delete(name, event_time=time)
+        else:
+            client.put(name, json.dumps(value), draw.choice(["application/json", "text/plain; charset=UTF-8"]), event_time=time, labels={"odd": "ä"} if i % 13 == 1 else None)
+    client.put_many([(f"{key}/é0", {"n": 7}, start + second * 10**9) for second in range(10)], replace=True)
+    for options in {}, {"limit": 0}, {"limit": 14}, {"limit": 20}, {"labels": {"odd": "ä"}}, {"start": start + 5 * 10**9, "end": start + 20 * 10**9, "clock": "event"}:
+        assert read_both_ways(monkeypatch, prefix=f"{key}/", **options)
+        assert read_both_ways(monkeypatch, key=f"{key}/é0", descending=True, **options)
+
+
+@pytest.mark.parametrize("value", [b"[1]", b"+1", b"01", b"NaN", b"", b"on", b'"\xff"', b'{"n":1,"n":2}', b'{"n":1,"\\u006e":2}', b'{"n":"off"}', b'{"n":9007199254740993}', b'{"value":1}'])
+def test_a_history_that_does_not_fit_into_columns_is_read_again(key, monkeypatch, value):
+    monkeypatch.setattr("sluice._remote.PAGE_MAX", 2)
+    for each in b'{"n":1}', b'{"n":1.5}', b"3", value:
+        client.put(f"{key}/a", each, "application/json")
+    assert not read_both_ways(monkeypatch, prefix=f"{key}/")
 
 
 def test_all_rows_are_checked_first_and_those_from_new_to_old_are_reversed(key, small_batches, monkeypatch):
