@@ -24,10 +24,7 @@
  * A portion comes out of the reclaim's safety margins, so that it cannot be what prevents the reclaim. */
 #define STORE_BORROWED_BYTES (1u << 20)
 /* Nothing waits for the index, so after waking the thread lets a batch gather. */
-#define STORE_GATHER_NS 2000000
-/* If so many entries have come by then, it waits for a full batch, which costs less for each of them. */
-#define STORE_GATHER_BUSY    16u
-#define STORE_GATHER_BUSY_NS 64000000
+#define STORE_GATHER_NS 64000000
 /* The longest that an entry waits in the window. */
 #define STORE_WINDOW_NS UINT64_C(1000000000)
 /* So many bytes usually hold an entry's first key, and an item's version and facts. */

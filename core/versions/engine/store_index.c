@@ -232,20 +232,18 @@ static bool load_records(struct store *self)
     return goes_on;
 }
 
-/* False: the wait has ended early, since a batch is there or somebody waits. */
-static bool gather(struct store *self, uint64_t wait_ns)
+/* The wait ends early once a batch is there, or somebody waits. */
+static void gather(struct store *self)
 {
     struct timespec until;
     if (store__gathered(atomic_load(&self->behind_entries), atomic_load(&self->behind_bytes)))
-        return false;
+        return;
     (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    wait_ns += (uint64_t)until.tv_nsec;
+    const uint64_t wait_ns = STORE_GATHER_NS + (uint64_t)until.tv_nsec;
     until.tv_sec += (time_t)(wait_ns / NS_PER_S);
     until.tv_nsec = (long)(wait_ns % NS_PER_S);
-    if (sem_clockwait(&self->hurry, CLOCK_MONOTONIC, &until) != 0)
-        return true;
-    atomic_store(&self->hurried, false);
-    return false;
+    if (sem_clockwait(&self->hurry, CLOCK_MONOTONIC, &until) == 0)
+        atomic_store(&self->hurried, false);
 }
 
 void *store__index_run(void *arg)
@@ -263,8 +261,8 @@ void *store__index_run(void *arg)
                 ASSERT(errno == EINTR);
             queue_awake(self->queue);
         }
-        if (rung && gather(self, STORE_GATHER_NS) && atomic_load(&self->behind_entries) >= STORE_GATHER_BUSY)
-            (void)gather(self, STORE_GATHER_BUSY_NS);
+        if (rung)
+            gather(self);
     }
     return NULL;
 }
