@@ -3,6 +3,7 @@
  * of the second what is in memory and what the store has; a read at a time is a walk of one step. The late versions of
  * earlier releases have indexes of their own, which a walk merges too if they count. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/panic.h"
 #include "core/versions/cold/clock_run.h"
@@ -36,6 +37,7 @@ struct walk {
     uint64_t first, last;            /* others are not there */
     uint64_t gone_until;             /* retention may have dropped versions with object times up to this one; 0: none */
     uint64_t indexed_from;           /* the first version that the index may hold */
+    uint64_t stored_before;          /* the store has all versions before this object time, and is asked for them */
     uint64_t floor;                  /* the caller has no use for versions before this object time */
     bool reimported;                 /* the versions before `first` do not count */
     bool forward;
@@ -260,10 +262,11 @@ static enum sluice_status index_open(struct walk *self, enum clock_index index, 
     uint32_t spared = self->search == NULL ? 0 : self->search->steps / 2;
     if (self->search != NULL)
         self->search->steps -= spared;
-    hot_stand(self, index, from);
+    hot_stand(self, index, from->time < self->stored_before ? &(struct hot_instant){self->stored_before, 0} : from);
     if (self->search != NULL)
         self->search->steps += spared;
-    if (versions->cold == NULL || (self->object != NULL && self->object->first <= self->indexed_from))
+    if (versions->cold == NULL ||
+        (self->object != NULL && self->object->first <= self->indexed_from && self->stored_before == 0))
         return SLUICE_OK;
     enum sluice_status status = cold_clock_open(versions->cold, versions->group, self->key, index, from->time,
                                                 from->number, self->forward, &self->indexes[index].store);
@@ -734,6 +737,21 @@ static bool visit_run(struct walk *self, const struct versions_timeline *span, v
     return more;
 }
 
+/* See versions__scan_stored. 0: the walk reads all that is in memory from there. */
+static uint64_t find_stored_before(struct versions *self, struct slice key, const struct versions_timeline *span)
+{
+    const struct hot_object *object = span->member != NULL && !span->descending ? hot_find(&self->hot, key) : NULL;
+    struct hot_instant first, last;
+    if (object == NULL || !hot_clock_seek(object, CLOCK_ON_TIME, &(struct hot_instant){span->from, 0}, true, &first) ||
+        !hot_clock_seek(object, CLOCK_ON_TIME, &(struct hot_instant){span->to, UINT64_MAX}, false, &last))
+        return 0;
+    const uint64_t stored = versions__scan_stored(self, object, first.number, last.number);
+    uint64_t time = stored != 0 ? UINT64_MAX : 0;
+    for (uint64_t number = stored + 1; time != 0 && number <= hot_last(object); number++)
+        time = MIN(time, hot_at(object, number)->object_time);
+    return time;
+}
+
 enum sluice_status versions_object_history(struct versions *self, struct slice key,
                                            const struct versions_timeline *span, versions_visit visit, void *arg)
 {
@@ -741,6 +759,7 @@ enum sluice_status versions_object_history(struct versions *self, struct slice k
     const uint64_t known = span->known != 0 ? span->known : UINT64_MAX;
     struct walk walk = {.versions = self, .key = key, .forward = forward, .member = span->member};
     walk.last_index = span->on_time ? CLOCK_ON_TIME : last_index_at(self, known, span->delayed);
+    walk.stored_before = find_stored_before(self, key, span);
     walk.ignores_gone = span->retained || span->from == 0;
     struct hot_instant from = {forward ? span->from : span->to, forward ? 0 : UINT64_MAX};
     if (span->behind != 0)

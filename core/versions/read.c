@@ -1,10 +1,15 @@
 /* Reads: the hot part and the cold one, merged exactly. What is in both is the same; what is in neither is not there.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/panic.h"
+#include "core/versions/packed/copy.h"
 #include "core/versions/step.h"
 #include "core/versions/versions__.h"
+
+#define SCAN_VERSIONS_MIN 512u /* for which the seeks in the store pay */
+#define UNSTORED_MAX      64u
 
 static void count(struct versions *self, bool hit)
 {
@@ -466,23 +471,53 @@ static enum sluice_status hot_history(struct versions *self, const struct hot_ob
     return SLUICE_OK;
 }
 
+uint64_t versions__scan_stored(const struct versions *self, const struct hot_object *object, uint64_t first,
+                               uint64_t last)
+{
+    if (self->cold == NULL || last < first || last - first < SCAN_VERSIONS_MIN)
+        return 0;
+    for (uint64_t number = hot_last(object); number >= object->first && hot_last(object) - number <= UNSTORED_MAX;
+         number--)
+        if (hot_at(object, number)->revision <= self->indexed)
+            return hot_at(object, number)->value_size <= COPY_ANY_BYTES_MAX ? number
+                                                                            : 0; /* longer ones may lack a copy */
+    return 0;
+}
+
+/* The first version that a history takes from memory. */
+static uint64_t first_from_memory(const struct versions *self, const struct hot_object *object,
+                                  const struct versions_span *span)
+{
+    if (span->member == NULL || span->descending || object->count == 0)
+        return object->first;
+    const uint64_t first = object->first + (span->time_from == 0 ? 0 : hot_count_until(object, span->time_from - 1));
+    const uint64_t last = object->first + hot_count_until(object, span->time_to) - 1;
+    const uint64_t stored =
+        versions__scan_stored(self, object, MAX(first, span->version_from), MIN(last, span->version_to));
+    return stored != 0 ? stored + 1 : object->first;
+}
+
 enum sluice_status versions__history(struct versions *self, struct slice key, const struct versions_span *span,
                                      versions_visit visit, void *arg)
 {
     struct hot_object *object = hot_find(&self->hot, key);
+    const uint64_t border = object != NULL ? first_from_memory(self, object, span) : 0;
+    struct versions_span above = *span;
     struct seer seer = {self, visit, arg, SLUICE_OK};
     bool more = true;
     enum sluice_status status = SLUICE_OK;
     if (span->descending && object != NULL)
         status = hot_history(self, object, span, see, &seer, &more);
-    bool cold = look_below(self, object) && (object == NULL || span->version_from < object->first);
+    bool cold = (look_below(self, object) || (object != NULL && border > object->first)) &&
+                (object == NULL || span->version_from < border);
     if (status == SLUICE_OK && more && cold) {
         struct versions_span below = *span;
-        if (object != NULL && below.version_to >= object->first)
-            below.version_to = object->first - 1;
+        if (object != NULL && below.version_to >= border)
+            below.version_to = border - 1;
         status = cold_history(self->cold, self->group, key, &below, see, &seer, &more);
     }
+    above.version_from = MAX(span->version_from, border);
     if (status == SLUICE_OK && more && !span->descending && object != NULL)
-        status = hot_history(self, object, span, see, &seer, &more);
+        status = hot_history(self, object, &above, see, &seer, &more);
     return status != SLUICE_OK ? status : seer.status;
 }

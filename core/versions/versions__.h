@@ -155,6 +155,10 @@ enum sluice_status versions__by_time(struct versions *self, struct slice key, ui
 /* Puts the whole value in the place of a delta that was read with its value. */
 enum sluice_status versions__whole(struct versions *self, enum sluice_status status,
                                    struct version *out) SLUICE_MUST_CHECK;
+/* A long scan of one member is quicker in the store's columns than in memory. For one of the object's versions from
+ * `first` to `last`, this is the number up to which it may treat them as evicted, or 0. */
+uint64_t versions__scan_stored(const struct versions *self, const struct hot_object *object, uint64_t first,
+                               uint64_t last);
 /* Values are whole. */
 enum sluice_status versions__history(struct versions *self, struct slice key, const struct versions_span *span,
                                      versions_visit visit, void *arg) SLUICE_MUST_CHECK;

@@ -321,3 +321,21 @@ Test(copies, a_walk_reads_one_member_of_rows_with_one_shape)
     cr_assert_gt(packed.lone_members, 0);
     packed_end();
 }
+
+Test(copies, a_long_walk_reads_members_from_the_store_although_memory_has_the_versions)
+{
+    begin();
+    packed.stored.hot_bytes_max = 1u << 30;
+    twin_settle(&packed.stored);
+    for (uint32_t round = 1; round <= 700; round++) {
+        packed.disorder = round > 680; /* versions that the store lacks can belong before those that it has */
+        packed_put(0, SENSORS, 256);
+        packed_catch_up();
+        if (round == 690 || round == 300)
+            twin_drain(&packed.stored);
+    }
+    cr_assert_eq(hot_find(&packed.stored.versions->hot, packed_key_of(0))->first, 1);
+    packed_compare_reads(1500);
+    cr_assert_gt(packed.lone_members, 0);
+    packed_end();
+}
