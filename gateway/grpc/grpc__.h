@@ -136,9 +136,11 @@ struct rpc {
     struct sluice_trace trace;
     const char *metadata_error; /* NULL: none */
     char limits[160];           /* the words of a message that passes one */
-    void *state;                /* the method's */
-    struct rpc *link;           /* the method's */
-    bool over;                  /* rpc_finish was called; written under the transport's lock */
+    uint32_t batch_field; /* not 0: messages that wait for the client share one, in this repeated field; set before the
+                             first */
+    void *state;          /* the method's */
+    struct rpc *link;     /* the method's */
+    bool over;            /* rpc_finish was called; written under the transport's lock */
 
     /* The loop's thread's. */
     bool has_started;

@@ -10,9 +10,11 @@
 #include "core/base/clock.h"
 #include "core/base/panic.h"
 #include "gateway/grpc/grpc__core.h"
+#include "gateway/grpc/protowire.h"
 #include "gateway/text/parse.h"
 
-#define CALLS_MAX 16384
+#define CALLS_MAX         16384
+#define BATCHED_BYTES_MAX (16u << 10) /* a longer message is sent alone, without a copy of its value */
 
 struct outgoing { /* a message that waits for its turn */
     struct outgoing *next;
@@ -43,6 +45,7 @@ struct call {
     bool status_sent;
     bool blocked; /* rpc_send has said that there is no room */
     struct outgoing *first, *last;
+    struct rpc_message batch; /* follows `last`, and still grows; see rpc.batch_field */
     struct outgoing *in_flight;
     size_t backlog;
     grpc_status_code status;
@@ -104,6 +107,7 @@ static void queue_free(struct call *self)
         outgoing_free(self->first);
     }
     self->last = NULL;
+    rpc_message_free(&self->batch);
 }
 
 /* The call itself may live on until the store has answered, also beyond gRPC's own shutdown. */
@@ -126,48 +130,6 @@ static void batch_start(struct call *self, const grpc_op *operations, size_t cou
     grpc_call_error error = grpc_call_start_batch(self->call, operations, count, tag, NULL);
     if (error != GRPC_CALL_OK)
         PANIC("gRPC refused a batch: %s", grpc_call_error_to_string(error));
-}
-
-/* Lock held. Starts the next send where one is due: at most one message at a time, so that a client that does not read
- * holds one message in gRPC and its backlog here. */
-static void advance(struct call *self)
-{
-    grpc_op operations[3];
-    size_t count = 0;
-    if (self->call == NULL || self->sending)
-        return;
-    if (self->closed || self->broken) {
-        queue_free(self);
-        self->backlog = 0;
-        return;
-    }
-    memset(operations, 0, sizeof(operations));
-    if (!self->opened && (self->open_wanted || self->first != NULL || self->rpc.over)) {
-        operations[count++].op = GRPC_OP_SEND_INITIAL_METADATA;
-        self->opened = true;
-    }
-    if (self->first != NULL) {
-        self->in_flight = self->first;
-        self->first = self->first->next;
-        if (self->first == NULL)
-            self->last = NULL;
-        operations[count].op = GRPC_OP_SEND_MESSAGE;
-        operations[count++].data.send_message.send_message = self->in_flight->buffer;
-    }
-    if (self->rpc.over && self->first == NULL && !self->status_sent) {
-        grpc_op *operation = &operations[count++];
-        operation->op = GRPC_OP_SEND_STATUS_FROM_SERVER;
-        operation->data.send_status_from_server.status = self->status;
-        operation->data.send_status_from_server.status_details = &self->detail;
-        operation->data.send_status_from_server.trailing_metadata_count = self->trailer_count;
-        operation->data.send_status_from_server.trailing_metadata = self->trailers;
-        self->status_sent = true;
-    }
-    if (count == 0)
-        return;
-    self->sending = true;
-    atomic_fetch_add(&self->server->sending, 1);
-    batch_start(self, operations, count, &self->sent_tag);
 }
 
 static void value_unref(void *value)
@@ -200,17 +162,18 @@ static struct outgoing *outgoing_create(struct rpc_message *message)
     return self;
 }
 
-/* Lock held. */
-static void enqueue(struct call *self, struct rpc_message *message)
+/* Lock held, as for the next four. A stream with a hole is worse than none. */
+static void break_off(struct call *self)
 {
-    if (self->call == NULL || self->closed || self->broken) {
-        rpc_message_free(message);
-        return;
-    }
+    self->broken = true;
+    grpc_call_cancel_with_status(self->call, GRPC_STATUS_RESOURCE_EXHAUSTED, "no memory for a reply", NULL);
+}
+
+static void push(struct call *self, struct rpc_message *message)
+{
     struct outgoing *outgoing = outgoing_create(message);
     if (outgoing == NULL) {
-        self->broken = true; /* a stream with a hole is worse than none */
-        grpc_call_cancel_with_status(self->call, GRPC_STATUS_RESOURCE_EXHAUSTED, "no memory for a reply", NULL);
+        break_off(self);
         return;
     }
     if (self->last != NULL)
@@ -218,7 +181,84 @@ static void enqueue(struct call *self, struct rpc_message *message)
     else
         self->first = outgoing;
     self->last = outgoing;
-    self->backlog += outgoing->size;
+}
+
+static void end_batch(struct call *self)
+{
+    if (self->batch.head.size > 0)
+        push(self, &self->batch);
+}
+
+static void add_to_batch(struct call *self, struct rpc_message *message)
+{
+    struct bytes *batch = &self->batch.head;
+    const size_t before = batch->size;
+    if (protowire_append_head(batch, self->rpc.batch_field, message->head.size + message->data_size) != SLUICE_OK ||
+        bytes_append(batch, message->head.data, message->head.size) != SLUICE_OK ||
+        bytes_append(batch, message->data, message->data_size) != SLUICE_OK)
+        break_off(self);
+    rpc_message_free(message);
+    self->backlog += batch->size - before;
+    if (batch->size >= RPC_BACKLOG_BYTES_MAX)
+        end_batch(self);
+}
+
+static void enqueue(struct call *self, struct rpc_message *message)
+{
+    const size_t size = message->head.size + message->data_size;
+    if (self->call == NULL || self->closed || self->broken) {
+        rpc_message_free(message);
+    } else if (self->rpc.batch_field != 0 && size <= BATCHED_BYTES_MAX) {
+        add_to_batch(self, message);
+    } else {
+        end_batch(self);
+        push(self, message);
+        self->backlog += size;
+    }
+}
+
+/* Lock held. Starts the next send where one is due: at most one message at a time, so that a client that does not read
+ * holds one message in gRPC and its backlog here. */
+static void advance(struct call *self)
+{
+    grpc_op operations[3];
+    size_t count = 0;
+    if (self->call == NULL || self->sending)
+        return;
+    if (self->first == NULL || self->rpc.over)
+        end_batch(self);
+    if (self->closed || self->broken) {
+        queue_free(self);
+        self->backlog = 0;
+        return;
+    }
+    memset(operations, 0, sizeof(operations));
+    if (!self->opened && (self->open_wanted || self->first != NULL || self->rpc.over)) {
+        operations[count++].op = GRPC_OP_SEND_INITIAL_METADATA;
+        self->opened = true;
+    }
+    if (self->first != NULL) {
+        self->in_flight = self->first;
+        self->first = self->first->next;
+        if (self->first == NULL)
+            self->last = NULL;
+        operations[count].op = GRPC_OP_SEND_MESSAGE;
+        operations[count++].data.send_message.send_message = self->in_flight->buffer;
+    }
+    if (self->rpc.over && self->first == NULL && !self->status_sent) {
+        grpc_op *operation = &operations[count++];
+        operation->op = GRPC_OP_SEND_STATUS_FROM_SERVER;
+        operation->data.send_status_from_server.status = self->status;
+        operation->data.send_status_from_server.status_details = &self->detail;
+        operation->data.send_status_from_server.trailing_metadata_count = self->trailer_count;
+        operation->data.send_status_from_server.trailing_metadata = self->trailers;
+        self->status_sent = true;
+    }
+    if (count == 0)
+        return;
+    self->sending = true;
+    atomic_fetch_add(&self->server->sending, 1);
+    batch_start(self, operations, count, &self->sent_tag);
 }
 
 void rpc_open(struct rpc *rpc)

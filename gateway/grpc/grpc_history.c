@@ -11,6 +11,7 @@
 #define PAGE_BYTES   ((uint64_t)512 << 10)
 #define PAGE_RECORDS 1000u
 #define PAGE_FIRST   8u
+#define OBJECT_BATCH 22u /* the field */
 
 struct history {
     struct sluice_history request;
@@ -151,6 +152,7 @@ static void history_start(struct rpc *rpc)
 {
     const Sluice__V1__HistoryRequest *message = (const Sluice__V1__HistoryRequest *)rpc->request;
     struct history from = {.values = message->data};
+    rpc->batch_field = message->batches ? OBJECT_BATCH : 0;
     const char *error = convert_history(message, &from.request);
     struct sluice_history *request = &from.request;
     if (error == NULL &&
@@ -183,6 +185,7 @@ static void range_start(struct rpc *rpc)
 {
     const Sluice__V1__RangeRequest *message = (const Sluice__V1__RangeRequest *)rpc->request;
     struct history from = {.many = true, .values = message->data};
+    rpc->batch_field = message->batches ? OBJECT_BATCH : 0;
     const char *error = convert_range(message, &from.range);
     from.where = (struct range_filter){.object_from = (uint64_t)message->object_from_ns,
                                        .object_to = (uint64_t)message->object_to_ns,

@@ -140,6 +140,8 @@ static void watch_begin(struct rpc *rpc)
     struct watcher *watcher = watcher_create(rpc, &sink, request->n_label > 0);
     if (watcher == NULL)
         return;
+    enum { EVENT_BATCH = 6 };
+    rpc->batch_field = request->batches ? EVENT_BATCH : 0;
     const char *wrong = convert_watch(request, &watcher->options);
     struct sluice_filter *filter = &watcher->options.filter;
     if (wrong == NULL && request->n_label > 0)

@@ -27,9 +27,9 @@ def versions(site: Site, large: bool) -> Iterator[Row]:
     before = next(site.client.history(key, limit=1, values=False)).time_ns - 1
 
     def grpc_stream(method: str, **fields: object) -> int:
-        stream = getattr(site.grpc.store, method)(getattr(importlib.import_module("grpc_stubs").pb, method + "Request")(key=key, data=True, **fields))
+        stream = getattr(site.grpc.store, method)(getattr(importlib.import_module("grpc_stubs").pb, method + "Request")(key=key, data=True, batches=True, **fields))
         try:
-            return counted((each for each in stream if method == "History" or each.HasField("object")), count)
+            return counted((each for message in stream for each in message.batch or [message] if method == "History" or each.HasField("object")), count)
         finally:
             stream.cancel()
 
