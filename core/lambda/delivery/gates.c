@@ -8,6 +8,7 @@
 #include "core/lambda/commit/commit__.h"
 #include "core/lambda/delivery/join__.h"
 #include "protocol/event_time/corrections.h"
+#include "protocol/lambda/window_origin.h"
 
 #define CONTESTED_NS (20 * NS_PER_MS)
 #define LEAD_MAX     256U /* the unfinished results of a line; a failover repeats the runs of at most so many */
@@ -19,10 +20,26 @@ static unsigned lead_of(const struct lambda *lambda)
     return lambda->options.limits.network != 0 || lambda->options.batch > 1 ? 1 : lambda->latest ? 2 : LEAD_MAX;
 }
 
+static bool is_window(const struct lambda__event *event)
+{
+    return event->timer && !event->replays && run_origin_is_window(&event->origin);
+}
+
+/* Are the results ahead those of other windows, which have changed only their own timers? */
+static bool follows_other_windows(const struct lambda__event *event)
+{
+    const struct lambda__event *ahead = event->ahead;
+    while (ahead != NULL && is_window(ahead) && ahead->outbox.state_count == 1 &&
+           ahead->origin.object_time != event->origin.object_time)
+        ahead = ahead->ahead;
+    return ahead == NULL && is_window(event);
+}
+
 /* A run that reads its state from the store, as these do, would miss the changes of the results ahead. */
 static bool needs_stored_state(const struct lambda__event *event)
 {
-    return lambda__event_internal(event) || event->attempts > 0 || event->conflicts > 0 ||
+    return (lambda__event_internal(event) && !follows_other_windows(event)) || event->attempts > 0 ||
+           event->conflicts > 0 ||
            (event->line->stateful > 0 && (event->lambda->absent || event->ahead->outbox.kind == LAMBDA__RAN_ELSEWHERE));
 }
 

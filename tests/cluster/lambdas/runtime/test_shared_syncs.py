@@ -43,6 +43,22 @@ def test_runs_share_syncs_and_keep_their_order(cluster, name, keys, body):
         assert [int(each.value) for each in results] == list(range(1, EVENTS // keys + 1))
 
 
+@pytest.mark.deep
+def test_windows_that_are_due_share_syncs(cluster):
+    client, count = sluice.Client(cluster.url), 100
+    pool(cluster, "barn", lateness="1s")
+    client.put_many([("barn/north", number, (1_700_000_000 + 60 * number) * 10**9) for number in range(count)], backfill=True)
+    source = "from sluice_lambda import on_window\n@on_window('barn/', size=60)\ndef run(window, context):\n    context.put('minutes', sum(each.decode() for each in window.versions()))\n"
+    (path := cluster.directory / "minutes.py").write_text(source)
+    cluster.disk.set(50)
+    before = cluster.syncs()
+    cluster.cli("lambda", "put", path, "--from", "0", "--no-wait")
+    wait_for(lambda: cluster.written("minutes") >= count, 60)
+    assert cluster.syncs() - before < count
+    cluster.disk.set(0)
+    assert [each.decode() for each in client.history("minutes", clock="event", values=True)] == list(range(count))
+
+
 @pytest.mark.parametrize("outputs", [1, 2])
 def test_the_results_of_an_import_share_syncs(cluster, outputs):
     name, client = f"old{outputs}", sluice.Client(cluster.url)
