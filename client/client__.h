@@ -491,8 +491,6 @@ void record__object(const struct wire_record_view *view, bool values, struct slu
                     struct sluice_object *out);
 /* For a backup: gives the tombstone of a purge its type; see protocol/backup/restored_losses.h. */
 void record__show_purge(const struct wire_record_view *view, struct sluice_object *object);
-/* For a backup: puts the label of a result's origin before the object's labels, which can then exceed their limit. */
-void record__show_origin(const struct wire_record_view *view, struct sluice_object *object);
 /* OK, or INVALID or FORBIDDEN with a sentence. */
 enum sluice_status query__check_key(const char *key, size_t size, bool admin, const char **why);
 /* NULL, or what is wrong with it. */

@@ -52,15 +52,6 @@ void record__show_purge(const struct wire_record_view *view, struct sluice_objec
         object->content_type_size = stored_type_read(view->content_type, view->record->content_type_size).type_size;
 }
 
-void record__show_origin(const struct wire_record_view *view, struct sluice_object *object)
-{
-    const struct stored_type type = stored_type_read(view->content_type, view->record->content_type_size);
-    if (type.origin != NULL) {
-        object->labels = type.origin;
-        object->labels_size += type.origin_size;
-    }
-}
-
 void query__cut(struct query *query, const struct read_cut *cut)
 {
     query->timed = true;

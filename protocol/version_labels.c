@@ -138,7 +138,7 @@ bool label_is_mark(const struct sluice_label *label)
 {
     return is_named(label, BACKDATED_LABEL) || is_named(label, RESTATED_LABEL) || is_named(label, REPLACES_LABEL) ||
            is_named(label, WITHDRAWS_LABEL) || is_named(label, REINSTATED_LABEL) || is_named(label, SUPERSEDED_LABEL) ||
-           is_named(label, LATE_SINCE_LABEL);
+           is_named(label, LATE_SINCE_LABEL) || is_named(label, DELETES_LABEL);
 }
 
 static size_t line_size_of(const struct sluice_label *label)

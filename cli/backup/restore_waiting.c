@@ -75,39 +75,10 @@ static long queue(const struct restore_site *site, const struct backup_lambdas *
     return status;
 }
 
-static void add_parked_origin(json_t *list, const json_t *event, json_int_t parked)
-{
-    const char *origin = json_string_value(json_object_get(event, "origin"));
-    const json_int_t time = origin != NULL ? strtoll(origin, NULL, 10) : number_of(event, "time_ns");
-    if (time == 0)
-        return;
-    json_array_append_new(list, cli_must(json_integer(time)));
-    json_array_append_new(list, cli_must(json_integer(parked)));
-}
-
-/* The two numbers of each struct parked_origin. */
-static json_t *parked_origins(struct restore_site *site, const struct backup_lambdas *backup)
-{
-    json_t *list = cli_must(json_array()), *each;
-    const char *name;
-    json_object_foreach(backup->parked, name, each)
-    {
-        json_auto_t *note = json_loads(json_string_value(each), 0, NULL);
-        add_parked_origin(list, note, number_of(note, PARKED_SINCE));
-    }
-    if (json_array_size(list) > 2 * (size_t)PARKED_ORIGINS_MAX)
-        restore_site_omit(site, "the order of parked events beyond %u; their replays can displace newer results",
-                          PARKED_ORIGINS_MAX);
-    while (json_array_size(list) > 2 * (size_t)PARKED_ORIGINS_MAX)
-        json_array_remove(list, json_array_size(list) - 1);
-    return list;
-}
-
-/* A restored cluster map has no backfills, and a restored result no origin. The shards therefore learn here where the
- * backfills' ranges end, and when events were parked. False: it has failed. */
+/* A restored cluster map has no backfills, so the shards learn here where their ranges end. False: it has failed. */
 static bool store_old_events(struct restore_site *site, const struct backup_lambdas *backup)
 {
-    json_auto_t *ends = cli_must(json_array()), *parked = parked_origins(site, backup);
+    json_auto_t *ends = cli_must(json_array());
     const char *name;
     json_t *events;
     json_object_foreach(backup->waiting, name, events)
@@ -121,11 +92,11 @@ static bool store_old_events(struct restore_site *site, const struct backup_lamb
                 json_array_append(ends, end);
         }
     }
-    if (json_array_size(ends) == 0 && json_array_size(parked) == 0)
+    if (json_array_size(ends) == 0)
         return true;
     json_auto_t *page =
-        cli_must(json_pack("{s:s, s:I, s:i, s:[], s:O, s:O}", "lambda", "", "at_ns", (json_int_t)backup->waiting_ns,
-                           "first", 0, "events", "backfill_ends", ends, "parked_origins", parked));
+        cli_must(json_pack("{s:s, s:I, s:i, s:[], s:O}", "lambda", "", "at_ns", (json_int_t)backup->waiting_ns, "first",
+                           0, "events", "backfill_ends", ends));
     const long status = post_page(site, page);
     return status == 200 || status == 409;
 }

@@ -27,7 +27,6 @@ struct site_list {
     uint64_t written_from, replaced_by; /* only such versions are listed; 0: all */
     uint64_t tags_from;                 /* not 0: `epoch` has the order, and from this time on the origin tag */
     bool carries;         /* with orders: an object can follow another one of its key; see LIST_CARRIES_READINGS */
-    bool origins;         /* see protocol/lambda/result_origin.h */
     uint64_t readings_at; /* not 0: the time of a backup; see LIST_LACKING_READINGS */
 };
 /* As sluice_backup_list. */

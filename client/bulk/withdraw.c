@@ -23,7 +23,6 @@ struct withdrawal {
     struct task task;
     struct withdrawn_range range;
     bool is_admin;
-    uint64_t end_ns; /* see sluice__withdraw_until; 0: none */
     uint64_t count;
     bool hits_current;
     uint32_t attempts;
@@ -58,20 +57,6 @@ static bool passed(struct withdrawal *self, const struct sluice_answer *answer)
     if (answer->status != SLUICE_OK)
         fail(self, answer->status, answer->detail);
     return answer->status == SLUICE_OK;
-}
-
-/* Makes the next write expire at `end_ns`. False: that has passed, and the withdrawal is freed. */
-static bool limit_timeout(struct withdrawal *self)
-{
-    const uint64_t now = clock_monotonic_ns();
-    if (self->end_ns == 0)
-        return true;
-    if (now + NS_PER_MS > self->end_ns) {
-        fail(self, SLUICE_DEADLINE, "the time for the withdrawal has passed");
-        return false;
-    }
-    self->task.call.timeout_ms = (uint32_t)((self->end_ns - now) / NS_PER_MS);
-    return true;
 }
 
 static void read_current(struct withdrawal *self, sluice_done done)
@@ -176,8 +161,6 @@ static void store_tombstone(void *arg, const struct sluice_answer *answer)
     }
     if (answer->object_count > 0 && answer->objects->deleted && range.to >= answer->objects->object_time_ns)
         range.to = answer->objects->object_time_ns - 1;
-    if (!limit_timeout(self))
-        return;
     labels_of_withdrawal(range, &labels);
     const struct sluice_operation delete = {.kind = SLUICE_DELETE,
                                             .key = self->key,
@@ -226,7 +209,7 @@ static void put_withdrawal(struct withdrawal *self, enum bulk_room room)
                                         .object_time_ns = WITHDRAWAL_TIME};
     struct stored_labels labels;
     labels_of_withdrawal(self->range, &labels);
-    if (limit_timeout(self) && !bulk__put_copy(&self->task, &empty, &labels, condition, on_withdrawn, self))
+    if (!bulk__put_copy(&self->task, &empty, &labels, condition, on_withdrawn, self))
         fail(self, SLUICE_UNAVAILABLE, BULK_OVERLOADED_TEXT);
 }
 
@@ -325,10 +308,7 @@ static void count_page(void *arg, const struct sluice_answer *previous)
                                          .gaps = true};
     if (!passed(self, previous))
         return;
-    if (self->end_ns != 0)
-        read_current(self, store);
-    else
-        sluice_series(self->task.client, &series, on_counted, self);
+    sluice_series(self->task.client, &series, on_counted, self);
 }
 
 static void on_counted(void *arg, const struct sluice_answer *answer)
@@ -347,8 +327,8 @@ static void on_counted(void *arg, const struct sluice_answer *answer)
         read_current(self, store);
 }
 
-static void begin(struct sluice_client *client, const struct sluice_withdraw *request, bool is_admin, uint64_t end_ns,
-                  sluice_done done, void *arg)
+void sluice__withdraw_as(struct sluice_client *client, const struct sluice_withdraw *request, bool is_admin,
+                         sluice_done done, void *arg)
 {
     struct withdrawal *self = task__create(client, sizeof(*self), &request->call, done, arg);
     if (self == NULL)
@@ -356,7 +336,6 @@ static void begin(struct sluice_client *client, const struct sluice_withdraw *re
     self->range =
         (struct withdrawn_range){request->time_from_ns, request->time_to_ns != 0 ? request->time_to_ns : UINT64_MAX};
     self->is_admin = is_admin;
-    self->end_ns = end_ns;
     const char *why = NULL;
     const enum sluice_status status = query__check_key(request->key, request->key_size, false, &why);
     if (status != SLUICE_OK) {
@@ -376,17 +355,5 @@ static void begin(struct sluice_client *client, const struct sluice_withdraw *re
 
 void sluice_withdraw(struct sluice_client *client, const struct sluice_withdraw *request, sluice_done done, void *arg)
 {
-    begin(client, request, true, 0, done, arg);
-}
-
-void sluice__withdraw_as(struct sluice_client *client, const struct sluice_withdraw *request, bool is_admin,
-                         sluice_done done, void *arg)
-{
-    begin(client, request, is_admin, 0, done, arg);
-}
-
-void sluice__withdraw_until(struct sluice_client *client, const struct sluice_withdraw *request, uint64_t end_ns,
-                            sluice_done done, void *arg)
-{
-    begin(client, request, true, end_ns, done, arg);
+    sluice__withdraw_as(client, request, true, done, arg);
 }

@@ -36,7 +36,7 @@ struct resume_job {
     struct job job;
     struct change change;
     struct ask ask;
-    json_t *page, *events, *ends, *parked;
+    json_t *page, *events, *ends;
     const char *lambda;
     char first_name[MAP_LAMBDA_NAME_BYTES_MAX + 1];
     json_int_t at, first;
@@ -129,11 +129,9 @@ static bool append_list(struct resume_job *self, const char *key, const json_t *
 
 static bool build_ends(struct resume_job *self)
 {
-    const bool has_parked = json_array_size(self->parked) > 0;
-    struct wire_command head = {.version = 1, .kind = WIRE_COMMAND_WRITE, .operation_count = has_parked ? 2 : 1};
+    struct wire_command head = {.version = 1, .kind = WIRE_COMMAND_WRITE, .operation_count = 1};
     if (bytes_append(&self->command, &head, sizeof(head)) != SLUICE_OK ||
-        !append_list(self, BACKFILL_ENDS_KEY, self->ends) ||
-        (has_parked && !append_list(self, PARKED_ORIGINS_KEY, self->parked)))
+        !append_list(self, BACKFILL_ENDS_KEY, self->ends))
         return false;
     head.size = (uint32_t)self->command.size;
     memcpy(self->command.data, &head, sizeof(head));
@@ -227,7 +225,6 @@ void sluice__waiting_resume(struct sluice_client *client, const struct sluice_ca
         return;
     self->page = json_loadb(page, size, 0, NULL);
     self->ends = json_object_get(self->page, "backfill_ends");
-    self->parked = json_object_get(self->page, "parked_origins");
     if (!call->admin)
         job__refuse(&self->job, SLUICE_FORBIDDEN, "a restore needs admin");
     else if (json_unpack(self->page, "{s:s, s:I, s:I, s:o}", "lambda", &self->lambda, "at_ns", &self->at, "first",
@@ -240,8 +237,6 @@ void sluice__waiting_resume(struct sluice_client *client, const struct sluice_ca
                                     json_array_size(self->events) > 0))
         job__refuse(&self->job, SLUICE_INVALID, "expected at most %u backfill_ends, in a page without events",
                     BACKFILL_ENDS_MAX);
-    else if (json_array_size(self->parked) > 2 * (size_t)PARKED_ORIGINS_MAX)
-        job__refuse(&self->job, SLUICE_INVALID, "expected at most %u parked_origins", PARKED_ORIGINS_MAX);
     else if (json_dumpb(self->events, NULL, 0, JSON_COMPACT) > WIRE_VALUE_BYTES_MAX)
         job__refuse(&self->job, SLUICE_TOO_LARGE, "a page of waiting events has at most 64 MiB");
     else

@@ -226,8 +226,6 @@ static bool take(struct list_job *self, struct scan_shard *shard)
     }
     struct sluice_object object;
     record__object(&view, self->scan.values, shard->page, &object);
-    if (self->scan.origins)
-        record__show_origin(&view, &object);
     if (!hidden && !pages__holds(&self->pages, shard->page) && !pages__hold(&self->pages, shard->page))
         return false;
     if (!hidden && !pages__add(&self->pages, &object))
@@ -468,7 +466,6 @@ void sluice__site_list(struct sluice_client *client, const struct sluice_list *r
     self->scan.replaced_by = site.replaced_by;
     self->scan.tags_from = site.tags_from;
     self->scan.carries = site.carries;
-    self->scan.origins = site.origins;
     self->scan.readings_at = site.readings_at;
     list_begin(self, request);
 }

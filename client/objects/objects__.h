@@ -41,6 +41,7 @@ struct write__identity {
     uint64_t client, sequence, watermark; /* as in wire_command */
     uint64_t origin_time;                 /* of the pipeline that it belongs to; 0: it begins one */
     const struct wire_run *run;           /* with all that follows it; copied. NULL: a command of version 1 */
+    uint32_t run_flags;                   /* for that copy */
     uint32_t shard;                       /* that it must go to; 0: that of its keys */
     uint32_t key_shard;                   /* without `shard`: 0, or it fails with AGAIN if its key has another one */
     uint8_t kind;                         /* enum wire_command_kind; 0: a write */
@@ -99,7 +100,7 @@ struct scan {
     size_t count;
     uint32_t page_limit;
     bool broken; /* a page ended in the middle of a record */
-    bool values, tombstones, carries, origins;
+    bool values, tombstones, carries;
     uint64_t written_from, replaced_by, tags_from, readings_at; /* see struct site_list */
     struct slice filter;                                        /* of labels, borrowed */
     uint64_t step_ns; /* 0: the job's deadline holds; else so long may pass without an answer of any shard */

@@ -11,7 +11,6 @@
 #include "client/objects/objects__.h"
 #include "client/objects/range.h"
 #include "client/objects/reads.h"
-#include "protocol/lambda/result_origin.h"
 #include "protocol/map/shared_pools.h"
 #include "protocol/stored_type.h"
 
@@ -333,8 +332,6 @@ static void merge(struct range_job *self)
         record__object(&run->view, self->values, run->page, &object);
         if (self->tags_from != 0)
             record__show_purge(&run->view, &object);
-        if (self->tags_from == RANGE_WITH_ORIGINS)
-            record__show_origin(&run->view, &object);
         object.ranged =
             (uint8_t)((self->with_gaps ? WITH_GAPS : 0) |
                       ((run->view.record->flags & WIRE_RECORD_UNORDERED) != 0 ? RANGE_UNORDERED : 0) |

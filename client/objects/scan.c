@@ -6,7 +6,6 @@
 #include "client/objects/objects__.h"
 #include "protocol/backup/restored_order.h"
 #include "protocol/event_time/progress.h"
-#include "protocol/lambda/result_origin.h"
 #include "protocol/query/list_progress.h"
 
 #define SKIP_ROUNDS 4u /* after which a node reports its progress, if that extends the deadline */
@@ -202,7 +201,6 @@ static struct query first_query(const struct scan *self, struct slice prefix, ui
                                                                       : LIST_WITHOUT_READINGS,
                                    .orders = self->tags_from != 0,
                                    .tags = self->tags_from != 0 && self->tags_from != ORDER_WITHOUT_TAGS,
-                                   .origins = self->origins,
                                    .tags_from = self->tags_from,
                                    .backup_time = self->readings_at,
                                    .written_from = self->written_from,

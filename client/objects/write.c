@@ -491,6 +491,8 @@ void write__as(struct sluice_client *client, const struct sluice_write *request,
         return;
     if (as->kind != 0)
         self->command->kind = as->kind;
+    if (as->run != NULL)
+        ((struct wire_run *)(void *)(self->command + 1))->flags |= as->run_flags;
     self->command->client = as->client;
     self->command->sequence = as->sequence;
     self->command->watermark = as->watermark;

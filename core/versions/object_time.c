@@ -307,6 +307,7 @@ static enum sluice_status walk_version(const struct walk *self, const struct hot
         status = versions_by_version(self->versions, self->key, at->number, with_value, out);
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND ? SLUICE_CORRUPT : status;
+    out->flags |= version_is_late_delete(out) ? VERSION_TOMBSTONE : 0;
     if (out->object_time == at->time)
         return SLUICE_OK;
     version_release(out);

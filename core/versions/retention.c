@@ -178,22 +178,6 @@ static enum sluice_status first_kept(struct versions *self, struct slice key, ui
     return status;
 }
 
-enum sluice_status versions_uncounted(struct versions *self, struct slice key, uint64_t keep, uint64_t since,
-                                      uint64_t *out)
-{
-    struct object object = {self, key};
-    const struct counted_key counted = {&self->hot.counted, 1, key, walk_numbers, &object};
-    struct retention__newest latest = {0}, before = {0};
-    enum sluice_status status = newest_at(&object, UINT64_MAX, &latest);
-    *out = 0;
-    if (status != SLUICE_OK || (latest.flags & VERSION_IMPORTED) == 0 || keep > COUNTED_KEEP_MAX)
-        return status;
-    status = newest_at(&object, since, &before);
-    return status != SLUICE_OK && status != SLUICE_NOT_FOUND
-               ? status
-               : counted_extra(&counted, keep, latest.number, before.number, out);
-}
-
 static uint64_t later(uint64_t time, uint64_t span)
 {
     return time > UINT64_MAX - span ? UINT64_MAX : time + span;

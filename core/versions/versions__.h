@@ -123,8 +123,9 @@ void versions__forget_built(struct versions *self);
 
 /* current.c. The last ordinary version that is stored before the backdated one with this number and time. */
 struct current_place {
-    uint64_t number; /* 0: there is none, or it is a tombstone */
-    bool after_gap;  /* versions between the two are missing */
+    uint64_t number;    /* 0: there is none, or it is a tombstone */
+    uint64_t tombstone; /* its number, if the state machine has backdated the next version; else 0 */
+    bool after_gap;     /* versions between the two are missing */
 };
 enum sluice_status current__find(struct versions *self, struct slice key, uint64_t number, uint64_t time,
                                  struct current_place *out) SLUICE_MUST_CHECK;

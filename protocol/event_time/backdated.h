@@ -1,4 +1,4 @@
-/* The two labels with which a bulk write stores history below a key's current value. Frozen.
+/* The labels with which a write stores history below a key's current value. Frozen.
  * They are labels so that backups and mirrors carry them unchanged. See docs/design/imports.md. */
 #ifndef PROTOCOL_BACKDATED_H
 #define PROTOCOL_BACKDATED_H
@@ -12,6 +12,9 @@
 /* In the history of a copy of versions, and after its restore: this late version of an earlier release has counted
  * since that commit timestamp. */
 #define LATE_SINCE_LABEL "sluice/counted"
+
+/* On an empty backdated version: as a reading, it is a delete. A tombstone would delete the key's current value. */
+#define DELETES_LABEL "sluice/deletes"
 
 /* Smaller event times come from relative clocks, which start again and so do not tell the past from the present. */
 #define BACKDATED_ABSOLUTE_NS UINT64_C(10000000000000000)
@@ -40,7 +43,7 @@ bool labels_backdated(const char *labels, size_t size);
 /* All zero if they have none. */
 struct coverage labels_coverage(const char *labels, size_t size);
 bool labels_restated(const char *labels, size_t size, uint64_t event_time);
-/* Valid labels without those two and those of corrections.h, so that a write which passes labels on is an ordinary
+/* Valid labels without these and those of corrections.h, so that a write which passes labels on is an ordinary
  * one. Updates `*size`, and returns `labels` or the text of `scratch`. */
 const char *labels_unmarked(const char *labels, size_t *size, struct sluice_labels *scratch);
 /* The labels with only this one of them, which is empty for the value 0. False: they are invalid. */

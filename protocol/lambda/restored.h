@@ -17,15 +17,6 @@
 #define BACKFILL_ENDS_KEY RESUME_PREFIX "+backfills/0"
 #define BACKFILL_ENDS_MAX 32768U
 
-/* In every shard: a struct parked_origin for each parked event of the backup. */
-#define PARKED_ORIGINS_KEY RESUME_PREFIX "+parked/0"
-#define PARKED_ORIGINS_MAX 65536U
-struct parked_origin {
-    uint64_t time;   /* of the origin */
-    uint64_t parked; /* results that were committed after this belong to later events */
-};
-_Static_assert(sizeof(struct parked_origin) == 16, "frozen layout");
-
 /* In the state of a lambda with a fan-in: [[time of a backup, time of its restore]], oldest first. A backup names the
  * prefix of each such state in a line {"fan_in": PREFIX} among its waiting events. */
 #define RESTORED_SPACE  "i"

@@ -34,7 +34,8 @@ const char *wire_run_error(const struct wire_command *command)
         return "the size of a run header does not fit its parts";
     const uint32_t known = WIRE_RUN_COMMITS | WIRE_RUN_LISTS | WIRE_RUN_COVERS | WIRE_RUN_LEDGER | WIRE_RUN_OLDEST |
                            WIRE_RUN_PRUNES | WIRE_RUN_TOMBSTONE | WIRE_RUN_CHAINED | WIRE_RUN_EVIDENCE |
-                           WIRE_RUN_SUCCEEDS | WIRE_RUN_REFUSES | WIRE_RUN_RESULTS;
+                           WIRE_RUN_SUCCEEDS | WIRE_RUN_REFUSES | WIRE_RUN_BY_TIME | WIRE_RUN_RACES | WIRE_RUN_REVISES |
+                           WIRE_RUN_RESULTS;
     if ((run->flags & ~known) != 0 || run->check_count > RUN_CHECKS_MAX)
         return "a run header has an unknown flag, or too many checks";
     if ((run->flags & (WIRE_RUN_CHAINED | WIRE_RUN_LEDGER)) == WIRE_RUN_CHAINED ||

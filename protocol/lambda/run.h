@@ -84,9 +84,8 @@ _Static_assert(sizeof(struct run_origin) == 32, "frozen layout");
 #define RUN_ORIGIN_AMENDS     0x40000000u /* it came after its event time was final */
 #define RUN_ORIGIN_REPLACES   0x20000000u /* its results take the place of earlier ones */
 #define RUN_ORIGIN_RECOMPUTES 0x10000000u /* they come from a backfill that replaces; see replace.h */
-/* As RUN_ORIGIN_BACKGROUND, but only for results that do not build on earlier runs, and without a backfill's range. */
+/* As RUN_ORIGIN_BACKGROUND, but the events of its key run in order. */
 #define RUN_ORIGIN_DATED 0x08000000u
-#define BUILDS_ON_DATED  UINT64_MAX /* in place of a timestamp: the results with that mark */
 #define RUN_ORIGIN_MARKS 0xf8000000u
 static inline bool run_origin_in_background(const struct run_origin *origin)
 {
@@ -100,15 +99,10 @@ static inline uint32_t run_origin_marks(const struct run_origin *origin)
 {
     return origin->cycle_hops & RUN_ORIGIN_MARKS;
 }
-/* Must the key's shard be asked before each write? */
-static inline bool run_origin_asks(const struct run_origin *origin)
+/* Is it anything but the first run of a live event? */
+static inline bool run_origin_is_old(const struct run_origin *origin)
 {
     return (origin->cycle_hops & (RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_REPLACES | RUN_ORIGIN_DATED)) != 0;
-}
-/* Such writes ask, but can still be linked. */
-static inline bool run_origin_only_dated(const struct run_origin *origin)
-{
-    return (run_origin_marks(origin) & ~RUN_ORIGIN_AMENDS) == RUN_ORIGIN_DATED;
 }
 
 /* The shard records that the event has been handled, whether it applies the operations or refuses them. It keeps the
@@ -277,8 +271,9 @@ struct lambda_write {
     uint64_t map_stamp;  /* as in struct run_feed */
     uint64_t generation; /* likewise; 0 when one feed finishes the run of another */
     struct run_origin origin;
-    uint64_t backfill_to;             /* with RUN_ORIGIN_BACKGROUND: the end of the range; 0: unknown */
-    uint64_t builds_since;            /* it may include the results after this timestamp, or BUILDS_ON_DATED; 0: none */
+    /* A value without an event time is not newer if it was committed up to this timestamp. For a live event's delete,
+     * the end of the backfill that runs beside it. 0: none. */
+    uint64_t since;
     const struct sluice_trace *trace; /* of the run; NULL: none */
     const uint8_t *evidence;          /* likewise */
     uint32_t timeout_ms; /* wire_command.deadline is the present HLC and this: a write that is held up for longer than

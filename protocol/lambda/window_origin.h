@@ -7,9 +7,6 @@
 
 #define WINDOW_ORIGIN_MARK UINT64_C(0xfffff00000000000)
 
-/* In the if_version of a window's put without a condition: its shard backdates it as it would a client's. */
-#define WINDOW_PUT_BY_TIME UINT64_C(2)
-
 static inline bool run_origin_is_window(const struct run_origin *origin)
 {
     return (origin->id & WINDOW_ORIGIN_MARK) == WINDOW_ORIGIN_MARK;

@@ -24,7 +24,7 @@ static enum query_kind kind_of(uint8_t type, const struct wire_query *wire)
             return QUERY_GET;
         if (wire->key_size > 0 && wire->operation == AUTHORS_QUERY)
             return QUERY_AUTHORS;
-        return wire->key_size > 0 && wire->operation == PRECEDENCE_QUERY ? QUERY_PRECEDENCE : QUERY_AUTHOR;
+        return wire->key_size > 0 && wire->operation == VERDICT_QUERY ? QUERY_VERDICT : QUERY_AUTHOR;
     case WIRE_DIFFERENCE:
         return QUERY_DIFFERENCE;
     case WIRE_LIST:
@@ -110,17 +110,6 @@ static void decode_author(const struct wire_query *wire, struct query *out)
                                         .epoch = wire->epoch};
 }
 
-static void decode_precedence(const struct wire_query *wire, struct query *out)
-{
-    out->precedence = (struct query_precedence){.marks = wire->from,
-                                                .origin_time = wire->time_from,
-                                                .origin_event_time = wire->at,
-                                                .event_time = wire->object_version,
-                                                .range_end = wire->time_to,
-                                                .count_limit = wire->to,
-                                                .earlier_until = wire->epoch};
-}
-
 static void decode_list(const struct wire_query *wire, struct query *out)
 {
     const bool tags = wire->epoch != 0 && wire->epoch != ORDER_WITHOUT_TAGS;
@@ -137,7 +126,6 @@ static void decode_list(const struct wire_query *wire, struct query *out)
         .readings = wire->length <= LIST_LACKING_READINGS ? (enum list_readings)wire->length : LIST_WITHOUT_READINGS,
         .orders = wire->epoch != 0,
         .tags = tags,
-        .origins = wire->kind == WIRE_QUERY_KIND_ORIGINS,
         .tags_from = tags ? wire->epoch : 0,
         .backup_time = wire->length == LIST_LACKING_READINGS ? wire->time_to : 0,
         .written_from = wire->time_from,
@@ -223,8 +211,7 @@ static void decode(const struct wire_query *wire, struct query *out)
     case QUERY_AUTHORS:
         out->authors = (struct query_authors){wire->time_from, wire->time_to, wire->object_version};
         break;
-    case QUERY_PRECEDENCE:
-        decode_precedence(wire, out);
+    case QUERY_VERDICT:
         break;
     case QUERY_LIST:
         decode_list(wire, out);

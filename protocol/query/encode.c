@@ -10,10 +10,10 @@ static_assert(sizeof(struct wire_query) == QUERY_HEAD_BYTES, "frozen layout");
 enum wire_type query_type(const struct query *self)
 {
     static const enum wire_type types[] = {
-        [QUERY_TIME] = WIRE_TIME,       [QUERY_GET] = WIRE_GET,        [QUERY_DIFFERENCE] = WIRE_DIFFERENCE,
-        [QUERY_AUTHOR] = WIRE_GET,      [QUERY_PRECEDENCE] = WIRE_GET, [QUERY_LIST] = WIRE_LIST,
-        [QUERY_HISTORY] = WIRE_HISTORY, [QUERY_SERIES] = WIRE_HISTORY, [QUERY_RANGE] = WIRE_HISTORY,
-        [QUERY_WATCH] = WIRE_WATCH,     [QUERY_AUTHORS] = WIRE_GET,
+        [QUERY_TIME] = WIRE_TIME,      [QUERY_GET] = WIRE_GET,       [QUERY_DIFFERENCE] = WIRE_DIFFERENCE,
+        [QUERY_AUTHOR] = WIRE_GET,     [QUERY_LIST] = WIRE_LIST,     [QUERY_HISTORY] = WIRE_HISTORY,
+        [QUERY_SERIES] = WIRE_HISTORY, [QUERY_RANGE] = WIRE_HISTORY, [QUERY_WATCH] = WIRE_WATCH,
+        [QUERY_AUTHORS] = WIRE_GET,
     };
     return types[self->kind];
 }
@@ -92,19 +92,6 @@ static void encode_authors(const struct query_authors *authors, struct wire_quer
     wire->object_version = authors->behind;
 }
 
-static void encode_precedence(const struct query_precedence *precedence, struct wire_query *wire)
-{
-    wire->flags = WIRE_QUERY_AUTHOR;
-    wire->operation = PRECEDENCE_QUERY;
-    wire->from = precedence->marks;
-    wire->time_from = precedence->origin_time;
-    wire->at = precedence->origin_event_time;
-    wire->object_version = precedence->event_time;
-    wire->time_to = precedence->range_end;
-    wire->to = precedence->count_limit;
-    wire->epoch = precedence->earlier_until;
-}
-
 static void encode_list(const struct query *self, struct wire_query *wire)
 {
     const struct query_list *list = &self->list;
@@ -120,8 +107,6 @@ static void encode_list(const struct query *self, struct wire_query *wire)
     wire->object_version = list->replaced_by;
     if (list->orders)
         wire->epoch = list->tags ? list->tags_from : ORDER_WITHOUT_TAGS;
-    if (list->origins && !self->by_event_time)
-        wire->kind = WIRE_QUERY_KIND_ORIGINS;
     if (list->readings != LIST_WITHOUT_READINGS)
         wire->length = list->readings;
     if (list->readings == LIST_LACKING_READINGS)
@@ -193,8 +178,7 @@ static struct slice encode(const struct query *self, struct wire_query *wire)
     case QUERY_AUTHORS:
         encode_authors(&self->authors, wire);
         break;
-    case QUERY_PRECEDENCE:
-        encode_precedence(&self->precedence, wire);
+    case QUERY_VERDICT:
         break;
     case QUERY_LIST:
         encode_list(self, wire);

@@ -24,17 +24,16 @@
 #define WIRE_QUERY_UNORDERED         32768U
 
 /* Values that switch something on, and the field that carries each. */
-#define WIRE_QUERY_KIND_JOIN    1U /* kind of a get or a listing */
-#define WIRE_QUERY_KIND_ORIGINS 2U /* kind of a listing */
-#define GET_TAKES_RENUMBERED    1U /* from */
-#define PRECEDENCE_QUERY        1U /* operation, with WIRE_QUERY_AUTHOR and a key */
-#define AUTHORS_QUERY           2U /* likewise */
-#define AUTHOR_WITH_EVIDENCE    1U /* limit */
-#define AUTHOR_WITH_COPIES      1U /* length */
-#define CUT_NEEDS_TAGS          1U /* to, of a range */
-#define SHARED_RANGE_NAMES      1U /* length */
-#define WIRE_WATCH_NO_PUTS      1U /* a bit of at */
-#define WIRE_WATCH_NO_DELETES   2U
+#define WIRE_QUERY_KIND_JOIN  1U /* kind of a get or a listing */
+#define GET_TAKES_RENUMBERED  1U /* from */
+#define VERDICT_QUERY         1U /* operation, with WIRE_QUERY_AUTHOR and a key */
+#define AUTHORS_QUERY         2U /* likewise */
+#define AUTHOR_WITH_EVIDENCE  1U /* limit */
+#define AUTHOR_WITH_COPIES    1U /* length */
+#define CUT_NEEDS_TAGS        1U /* to, of a range */
+#define SHARED_RANGE_NAMES    1U /* length */
+#define WIRE_WATCH_NO_PUTS    1U /* a bit of at */
+#define WIRE_WATCH_NO_DELETES 2U
 
 struct wire_query {
     uint8_t version; /* 1 */

@@ -13,7 +13,7 @@ enum query_kind : uint8_t {
     QUERY_DIFFERENCE,
     QUERY_AUTHOR,
     QUERY_AUTHORS,
-    QUERY_PRECEDENCE,
+    QUERY_VERDICT, /* only from a node of level 7 */
     QUERY_LIST,
     QUERY_HISTORY,
     QUERY_SERIES,
@@ -47,18 +47,6 @@ struct query_authors {
     uint64_t behind;   /* the page begins behind this version, whose event time is `from`; 0: at that time */
 };
 
-/* May a lambda's write change the key's current value? See protocol/lambda/backfill/precedence.h. */
-struct query_precedence {
-    uint64_t marks; /* those of the origin, and PRECEDENCE_ flags */
-    uint64_t origin_time, origin_event_time;
-    uint64_t event_time;  /* of the write, or else of its origin */
-    uint64_t range_end;   /* of the backfill */
-    uint64_t count_limit; /* of the key's versions; 0: none */
-    /* The results up to this commit timestamp are earlier ones. With PRECEDENCE_BUILDS it is the write's builds_since.
-     * Otherwise a backfill that recomputes reads up to it; 0: none is known. */
-    uint64_t earlier_until;
-};
-
 /* If a shared pool inside the prefix has lost a listing's time, the node responds GONE with that pool's prefix as the
  * body, and a bit in the header's `after`. The client accepts the loss by asking again with that bit. Frozen numbers.
  */
@@ -87,9 +75,8 @@ struct query_list {
 
     /* For backups. */
     enum list_readings readings;
-    bool orders;  /* see protocol/backup/restored_order.h */
-    bool tags;    /* with orders, for the versions from `tags_from` on; see protocol/lambda/restored.h */
-    bool origins; /* see protocol/lambda/result_origin.h */
+    bool orders; /* see protocol/backup/restored_order.h */
+    bool tags;   /* with orders, for the versions from `tags_from` on; see protocol/lambda/restored.h */
     uint64_t tags_from;
     uint64_t backup_time;
     /* With `replaced_by`, only the versions that were written from `written_from` on and replaced by that time. */
@@ -173,7 +160,6 @@ struct query {
         struct query_get get; /* and difference */
         struct query_author author;
         struct query_authors authors;
-        struct query_precedence precedence;
         struct query_list list;
         struct query_history history;
         struct query_series series;

@@ -16,11 +16,6 @@ struct version_writer {
 void sluice__version_writer(struct sluice_client *client, const struct sluice_call *call, const char *key,
                             uint64_t version, struct version_writer *out, sluice_done done, void *arg);
 
-/* As sluice_withdraw, but it counts nothing, and no shard orders the withdrawal after the monotonic time `end_ns`. */
-struct sluice_withdraw;
-void sluice__withdraw_until(struct sluice_client *client, const struct sluice_withdraw *request, uint64_t end_ns,
-                            sluice_done done, void *arg);
-
 /* Sends a copy of a REPLACE_STEP. */
 void sluice__replace_step(struct sluice_client *client, const struct sluice_call *call, const struct json_t *step,
                           sluice_done done, void *arg);

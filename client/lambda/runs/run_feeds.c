@@ -253,12 +253,6 @@ static void release(const struct sending *how, const struct run_feed *feed, stru
     }
 }
 
-struct run_dated *run_past__dated(struct sluice_client *client, uint64_t feed, uint64_t key_hash)
-{
-    struct run_past *past = past_find(client, feed);
-    return past != NULL ? &past->dated[key_hash % RUN_DATED_SLOTS] : NULL;
-}
-
 void run_past__note_write(struct sluice_client *client, uint64_t feed, uint32_t shard, const struct lambda_write *write)
 {
     struct run_past *past = past_find(client, feed);

@@ -63,7 +63,7 @@ static bool call_of(struct finishing *self, struct sluice_call *out)
 /* 0: it cannot be linked. */
 static uint32_t shard_of(const struct finishing *self, const struct lambda_write *write)
 {
-    if (self->client->map == NULL || write->map_stamp == 0 || write->value == NULL || run_origin_asks(&write->origin))
+    if (self->client->map == NULL || write->map_stamp == 0 || write->value == NULL)
         return 0;
     const struct route *route = route__of_key(self->client, write->key, write->key_size);
     return route == NULL ? 0 : route->id;

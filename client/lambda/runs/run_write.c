@@ -1,13 +1,18 @@
 /* Sends one effect of a run. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "client/lambda/runs/runs__.h"
 #include "client/objects/objects__.h"
+#include "protocol/bulk.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/event_time/corrections.h"
+#include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/checkpoint.h"
 #include "protocol/lambda/parked_retry.h"
 #include "protocol/lambda/refusals.h"
 #include "protocol/lambda/trigger_stamp.h"
-#include "protocol/lambda/window_origin.h"
+#include "protocol/map/shared_pools.h"
 #include "protocol/stored_type.h"
 
 static struct sluice_operation operation_of(const struct lambda_write *write)
@@ -29,7 +34,7 @@ static struct sluice_operation operation_of(const struct lambda_write *write)
         .value = write->owner,
         .data_size = write->value_size,
         .if_match = (write->flags & WIRE_IF_VERSION) != 0,
-        .if_version = run_write_revises(write) != 0 && write->if_version != WINDOW_PUT_BY_TIME ? 0 : write->if_version,
+        .if_version = run_write_revises(write) != 0 ? 0 : write->if_version,
         .if_absent = (write->flags & WIRE_IF_ABSENT) != 0,
         .if_present = (write->flags & WIRE_IF_PRESENT) != 0,
         .has_object_time = (write->flags & WIRE_OBJECT_TIME) != 0,
@@ -38,10 +43,73 @@ static struct sluice_operation operation_of(const struct lambda_write *write)
     };
 }
 
+/* 0: the write is no revision. */
+static uint64_t target_of(const struct lambda_write *write)
+{
+    const uint64_t revises = run_write_revises(write);
+    return revises <= RUN_PUT_RACES ? 0 : revises & ~(RUN_RETRACTS | RUN_REVIVES);
+}
+
+/* The flags of precedence.h. */
+static uint32_t precedence_of(const struct lambda_write *write)
+{
+    const uint64_t revises = run_write_revises(write);
+    const uint32_t order = run_origin_marks(&write->origin) & (RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_DATED);
+    if (write->trigger || write->internal || write->codec == WIRE_CODEC_APPEND)
+        return 0; /* these displace no result */
+    if ((revises & RUN_RETRACTS) != 0)
+        return WIRE_RUN_BY_TIME;
+    if (revises == RUN_PUT_BY_TIME || revises == RUN_PUT_RACES)
+        return WIRE_RUN_BY_TIME | (revises == RUN_PUT_RACES ? WIRE_RUN_RACES : 0);
+    if (write->codec != 0 || (write->flags & ~WIRE_OBJECT_TIME) != 0) /* they yield only beside live events */
+        return order == RUN_ORIGIN_BACKGROUND && write->since > write->origin.time ? WIRE_RUN_BY_TIME : 0;
+    if (order == 0 && write->since == 0)
+        return 0;
+    if (order == 0 && run_origin_is_old(&write->origin)) /* its reading has become current again */
+        return WIRE_RUN_BY_TIME | WIRE_RUN_RACES;
+    if (order == 0)
+        return write->remove ? WIRE_RUN_TOMBSTONE : 0;
+    return WIRE_RUN_BY_TIME | (target_of(write) != 0 && (revises & RUN_REVIVES) == 0 ? WIRE_RUN_REVISES : 0);
+}
+
+/* False: the marks do not fit. */
+static bool add_marks(const struct lambda_write *write, struct sluice_operation *operation,
+                      struct stored_labels *labels)
+{
+    const bool retracts = (run_write_revises(write) & RUN_RETRACTS) != 0;
+    struct sluice_labels scratch;
+    size_t size = operation->labels_size;
+    const char *own = labels_unmarked(operation->labels, &size, &scratch);
+    if (stored_labels_read(own, size, labels) != NULL || (retracts && !labels_add_name(labels, BACKDATED_LABEL)) ||
+        (write->remove && !labels_add_name(labels, DELETES_LABEL)) ||
+        (target_of(write) != 0 && !labels_add_revision(labels, target_of(write), retracts)))
+        return false;
+    operation->labels = labels->text;
+    operation->labels_size = labels->size;
+    operation->if_version = bulk_condition_pack((struct bulk_condition){.guarded = true}); /* keeps the labels */
+    return true;
+}
+
+static void add_precedence(const struct map *map, const struct lambda_write *write, uint32_t flags,
+                           struct sluice_operation *operation)
+{
+    const struct map_pool *pool = map_pool_of(map, write->key, write->key_size);
+    if (flags == WIRE_RUN_TOMBSTONE) {
+        operation->if_version = write->since;
+        return;
+    }
+    if (pool != NULL && !operation->if_match)
+        operation->if_version |= MIN(map_key_limits(pool, write->key, write->key_size).count, UINT32_MAX);
+    if (!operation->has_object_time) /* the outbox is from before RUN_REVISIONS_LEVEL */
+        operation->object_time_ns = write->origin.object_time;
+    operation->has_object_time = operation->object_time_ns != 0;
+}
+
 static void write_value(struct sluice_client *client, const struct sluice_call *call, const struct lambda_write *write,
                         struct write__identity *as, sluice_done done, void *arg)
 {
-    const struct sluice_operation operation = operation_of(write);
+    struct sluice_operation operation = operation_of(write);
+    struct stored_labels labels;
     struct sluice_write request = {.call = *call,
                                    .operations = &operation,
                                    .operation_count = 1,
@@ -51,12 +119,23 @@ static void write_value(struct sluice_client *client, const struct sluice_call *
     as->client = write->client;
     as->sequence = write->sequence;
     as->watermark = write->watermark;
-    as->origin_time = write->origin.time;
     as->reference = write->reference.magic != 0 ? &write->reference : NULL;
-    if (run_origin_asks(&write->origin) || (write->remove && write->backfill_to != 0))
-        run_backfill__write(client, write, &request, as, done, arg);
-    else
-        write__as(client, &request, as, done, arg);
+    as->run_flags = precedence_of(write);
+    as->origin_time = (as->run_flags & WIRE_RUN_BY_TIME) != 0 ? write->since
+                      : run_origin_yields(&write->origin)     ? 0 /* it would be read as a guard */
+                                                              : write->origin.time;
+    const bool may_delete_late = write->remove && !operation.if_match && (as->run_flags & WIRE_RUN_BY_TIME) != 0;
+    if ((target_of(write) != 0 || may_delete_late) && !add_marks(write, &operation, &labels)) {
+        done(arg, &(struct sluice_answer){.status = SLUICE_INVALID, .detail = "its labels are invalid"});
+        return;
+    }
+    if (as->run_flags != 0 && (client->map == NULL || client->map->level < RUN_REVISIONS_LEVEL)) {
+        done(arg, &(struct sluice_answer){.status = SLUICE_UNAVAILABLE, .detail = "it waits for the upgrade"});
+        return;
+    }
+    if (as->run_flags != 0)
+        add_precedence(client->map, write, as->run_flags, &operation);
+    write__as(client, &request, as, done, arg);
 }
 
 /* A write from an outbox that names its value. */

@@ -20,17 +20,6 @@ struct run_earlier {
     uint32_t shard;
 };
 
-/* The last write to a key that is under way for a dated event; see run_backfill.c. */
-struct run_dated {
-    uint64_t sequence; /* 0: there is none */
-    uint64_t key_hash;
-    uint64_t origin_time, origin_event_time, event_time;
-    /* Not 0: this write and the ones since that sequence number may build on earlier runs, and are becoming current.
-     * `origin_time` is then UINT64_MAX. */
-    uint64_t current_since;
-};
-#define RUN_DATED_SLOTS 128U
-
 /* What this process has learnt about a feed's past. */
 struct run_past {
     uint64_t id, generation;
@@ -44,7 +33,6 @@ struct run_past {
     uint64_t ahead;          /* the revision of the last checkpoint, until the cursor reaches it; then 0 */
     struct bytes written;    /* meanwhile: the shards (uint32_t) that have got effects since they got a checkpoint */
     uint64_t prune_at_ns;
-    struct run_dated dated[RUN_DATED_SLOTS]; /* by key hash; a collision costs only a conflict */
     UT_hash_handle hh;
 };
 
@@ -59,9 +47,6 @@ enum sluice_status run_past__learn(struct run_past *self, uint32_t shard, const 
                                    size_t size) SLUICE_MUST_CHECK;
 /* NULL: no earlier generation has committed a run of the event. */
 const struct run_earlier *run_past__find(const struct run_past *self, uint64_t event);
-
-/* NULL: the feed is unknown. */
-struct run_dated *run_past__dated(struct sluice_client *client, uint64_t feed, uint64_t key_hash);
 
 /* An effect or a commit of the feed goes to this shard, or with 0, to that of the write's key. */
 void run_past__note_write(struct sluice_client *client, uint64_t feed, uint32_t shard,
@@ -95,12 +80,7 @@ static inline void run_head__put(const struct run_head *head, const uint8_t *evi
 struct wire_command *run_feed__command(const struct run_feed *feed, enum wire_command_kind kind, uint32_t flags,
                                        uint64_t number);
 
-/* run_backfill.c: write__as for an effect for which run_origin_asks, or for a live delete beside a
- * backfill, which has `backfill_to`. Borrows `write`, and what that points to, until `done`. */
 struct write__identity;
-void run_backfill__write(struct sluice_client *client, const struct lambda_write *write,
-                         const struct sluice_write *request, const struct write__identity *as, sluice_done done,
-                         void *arg);
 
 /* Starts an ask that job__ask has set up for WIRE_OUTBOX. `wanted` is a revision, and an event if `count` is 2. */
 void run_outbox__ask(struct ask *ask, uint32_t shard, const uint64_t *wanted, size_t count);

@@ -29,8 +29,8 @@ static inline struct lambda__request *lambda__request_of(struct run_request *req
 /* requests.c */
 /* Gives the effects the identities that every run of the event uses, and decides how the result commits. */
 void lambda__result_identify(struct lambda__event *event);
-/* As in struct lambda_write, for a result that may build on earlier runs. */
-uint64_t lambda__builds_since(const struct lambda__event *event);
+/* As in struct lambda_write, once the result has its origin. */
+uint64_t lambda__result_since(const struct lambda__event *event);
 /* The shard of its own commit; 0: unknown. */
 uint32_t lambda__commit_shard(const struct lambda__event *event);
 /* What names its own commit, or a write, as the predecessor of another command. */

@@ -4,9 +4,13 @@
 #include "core/lambda/commit/commit__.h"
 #include "core/lambda/delivery/join__.h"
 #include "core/lambda/run/values__.h"
+#include "core/lambda/timers/timed__.h"
+#include "protocol/event_time/backdated.h"
+#include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/timer_head.h"
 #include "protocol/lambda/trigger_stamp.h"
 #include "protocol/lambda/window_origin.h"
+#include "protocol/stored_type.h"
 
 /* An attempt gets the time that its bytes need at this rate, or a large commit would never finish on a slow disk. */
 #define SLOWEST_BYTES_PER_MS 2048U
@@ -48,58 +52,60 @@ static bool builds_on_earlier_runs(const struct lambda__event *event)
     for (const struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next)
         if (effect->was_read)
             return true;
-    if (!event->timer || !run_origin_is_window(&event->origin))
-        return event->outbox.states != NULL || event->timer;
-    const struct lambda__effect *state = event->outbox.states; /* a window's own timer is among them */
+    const struct lambda__effect *state = event->outbox.states; /* timers and the inputs of fan-ins are among them */
     while (state != NULL && state->key[0] != LAMBDA__STATE_USER)
         state = state->next;
     return state != NULL;
 }
 
-uint64_t lambda__builds_since(const struct lambda__event *event)
+/* These options let a handler keep a total of several keys in its variables, which is complete in the order of runs. */
+static bool may_total_in_variables(const struct lambda__event *event)
 {
-    const struct lambda_feed *feed = event->item.feed;
-    const struct run_origin *origin = &event->outbox.origin;
-    if ((origin->cycle_hops & RUN_ORIGIN_DATED) == 0 || event->outbox.backfill_to != 0)
+    const struct lambda *lambda = event->lambda;
+    return (event->origin.cycle_hops & RUN_ORIGIN_DATED) != 0 && !event->timer && !lambda->options.deterministic &&
+           (lambda->placement == LAMBDA_LEADER || lambda->order == LAMBDA__BY_SHARD ||
+            lambda->options.limits.processes == 1);
+}
+
+/* A backfill rebuilds the values that its range had before. A parked event, or a version that has become current,
+ * displaces those from before it. A revision replaces only its target. */
+uint64_t lambda__result_since(const struct lambda__event *event)
+{
+    const struct stored_type type = stored_type_read(lambda__event_content_type(event), event->content_type_size);
+    const uint64_t end = backfilled_to(event);
+    if (!run_origin_yields(&event->outbox.origin))
+        return lambda__event_revises(event) && !builds_on_earlier_runs(event) ? event->origin.time
+                                                                              : event->outbox.since;
+    if (end != 0 || event->time <= event->item.feed->backfill_to)
+        return end ?: event->item.feed->backfill_to;
+    if (lambda__event_revises(event) || labels_backdated(type.labels, type.labels_size))
         return 0;
-    return origin->time <= feed->backfill_to  ? feed->backfill_to
-           : run_origin_in_background(origin) ? 0
-                                              : BUILDS_ON_DATED;
+    return event->replays ? event->origin.time : event->time;
 }
 
-/* The windows of a key run in any order, so the results of the latest must stay current. */
-static bool is_placed_by_time(const struct lambda__event *event)
+/* The windows of a key run in any order, and so do the answers of a fan-in whose inputs come close together. */
+static uint64_t live_precedence(const struct lambda__event *event)
 {
-    return event->timer && run_origin_is_window(&event->origin) && !builds_on_earlier_runs(event) &&
-           atomic_load(&lambda__delivery(event)->level) >= RUN_REVISIONS_LEVEL;
-}
-
-/* A handler can also keep a total in its variables, unless it is declared deterministic. */
-static void weigh_dated(struct lambda__event *event)
-{
-    const uint64_t since = lambda__builds_since(event);
-    const bool builds = builds_on_earlier_runs(event);
-    if (since == 0 || (builds && since == BUILDS_ON_DATED))
-        event->outbox.origin.cycle_hops &= ~RUN_ORIGIN_DATED;
-    else if (builds || (!event->lambda->options.deterministic && !is_placed_by_time(event)))
-        event->outbox.builds_since = since;
+    if (run_origin_is_old(&event->outbox.origin) || builds_on_earlier_runs(event) ||
+        atomic_load(&lambda__delivery(event)->level) < RUN_REVISIONS_LEVEL)
+        return 0;
+    return event->timer && run_origin_is_window(&event->origin) ? RUN_PUT_BY_TIME
+           : (event->lambda->timed & LAMBDA__FAN_IN) != 0       ? RUN_PUT_RACES
+                                                                : 0;
 }
 
 static void set_origin(struct lambda__event *event)
 {
-    const struct lambda_feed *feed = event->item.feed;
     struct run_origin *origin = &event->outbox.origin;
+    const bool is_beside_live = backfilled_to(event) != 0;
     *origin = event->origin;
-    const uint64_t backfill_to = backfilled_to(event);
-    if (backfill_to != 0) {
+    if (is_beside_live || (event->replays && !lambda__event_resumed(event)))
         origin->cycle_hops |= RUN_ORIGIN_BACKGROUND;
-        event->outbox.backfill_to = backfill_to;
-    } else if (event->replays && !lambda__event_resumed(event)) {
-        origin->cycle_hops |= RUN_ORIGIN_BACKGROUND;
-    }
-    if ((origin->cycle_hops & RUN_ORIGIN_DATED) != 0)
-        weigh_dated(event);
-    lambda__origin_step(feed, origin);
+    if (!is_beside_live && run_origin_yields(origin) &&
+        (builds_on_earlier_runs(event) || may_total_in_variables(event)))
+        origin->cycle_hops &= ~(RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_DATED);
+    event->outbox.since = lambda__result_since(event);
+    lambda__origin_step(event->item.feed, origin);
 }
 
 /* A restored event may have sent its total already. */
@@ -154,7 +160,7 @@ void lambda__result_identify(struct lambda__event *event)
     ASSERT(event->operation < 1024 && event->revision >> 44 == 0);
     outbox->map_stamp = stamp_of(event);
     set_origin(event);
-    const bool by_time = !run_origin_asks(&outbox->origin) && is_placed_by_time(event);
+    const uint64_t precedence = live_precedence(event);
     for (struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next) {
         if (effect->purpose != LAMBDA__EFFECT) {
             effect->client = run_own_client(feed->client);
@@ -169,9 +175,9 @@ void lambda__result_identify(struct lambda__event *event)
             effect->flags |= WIRE_OBJECT_TIME;
             effect->object_time = (effect->own != NULL ? &effect->own->origin : &event->origin)->object_time;
         }
-        if (by_time && effect->flags == WIRE_OBJECT_TIME && effect->if_version <= RUN_REVISES_NOTHING &&
-            !effect->remove)
-            effect->if_version = WINDOW_PUT_BY_TIME;
+        if (precedence != 0 && effect->flags == WIRE_OBJECT_TIME && effect->if_version <= RUN_REVISES_NOTHING &&
+            effect->codec == 0)
+            effect->if_version = precedence;
     }
     outbox->results = count_results(event);
     outbox->commit_kind = commit_kind_of(event);
@@ -251,8 +257,7 @@ void lambda__write_fill(const struct lambda__event *event, struct lambda__effect
         .sequence = effect->sequence,
         .watermark = watermark(event),
         .origin = outbox->origin,
-        .backfill_to = outbox->backfill_to,
-        .builds_since = outbox->builds_since,
+        .since = outbox->since,
         .trace = effect->purpose == LAMBDA__EFFECT ? outbox->trace : NULL,
         .evidence = effect->purpose == LAMBDA__EFFECT && !effect->trigger ? outbox->evidence : NULL,
         .map_stamp = outbox->map_stamp,
@@ -285,7 +290,7 @@ void lambda__write_fill(const struct lambda__event *event, struct lambda__effect
     }
     if (lambda__effect_is_total(outbox, effect)) {
         out->origin.cycle_hops &= ~RUN_ORIGIN_MARKS | RUN_ORIGIN_AMENDS;
-        out->backfill_to = 0;
+        out->since = 0;
     }
 }
 

@@ -4,6 +4,7 @@
 
 #include "core/lambda/commit/commit__.h"
 #include "core/lambda/delivery/calls__.h"
+#include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/outbox.h"
 
 /* --- Looking back --- */
@@ -31,7 +32,6 @@ void lambda__look_back(struct lambda__event *event)
 static enum sluice_status adopt(struct lambda__event *event, const struct run_commit *commit)
 {
     struct lambda__outbox *outbox = &event->outbox;
-    const struct lambda_feed *feed = event->item.feed;
     const enum sluice_status status = lambda__outbox_read((struct slice){commit->outbox, commit->outbox_size}, outbox);
     size_t size = 0;
     const char *unlisted = outbox_unlisted(commit->outbox, commit->outbox_size, &size);
@@ -43,9 +43,7 @@ static enum sluice_status adopt(struct lambda__event *event, const struct run_co
     outbox->kind = LAMBDA__ADOPTED;
     outbox->commit = LAMBDA__DONE;
     outbox->covered = commit->covered;
-    if (run_origin_in_background(&outbox->origin) && feed->background != 0)
-        outbox->backfill_to = feed->backfill_to;
-    outbox->builds_since = lambda__builds_since(event); /* the outbox does not say whether the run used state */
+    outbox->since = lambda__result_since(event);
     if (outbox->map_stamp != 0)
         outbox->run = 1;
     for (struct lambda__effect *effect = outbox->first; effect != NULL; effect = effect->next)
@@ -74,6 +72,7 @@ static void looked(struct lambda__event *event, const struct run_request *reques
         status = adopt(event, &commit);
     } else if (status == SLUICE_OK) {
         event->gates = LAMBDA__LOOKED;
+        event->route.stays |= event->replays; /* see joined__again_at */
         lambda__event_recall(event);
     }
     if (status != SLUICE_OK)
@@ -199,7 +198,7 @@ static void report_refusal(struct lambda__event *event, struct lambda__effect *e
     if (kept && event->outbox.refused == NULL)
         event->outbox.refused = effect;
     slot->statistics.refused++;
-    if (!kept && !effect->remove && effect->flags == WIRE_OBJECT_TIME && effect->if_version > RUN_REVISES_NOTHING &&
+    if (!kept && !effect->remove && effect->flags == WIRE_OBJECT_TIME && effect->if_version > RUN_PUT_RACES &&
         lambda__event_revises(event)) /* the key is deleted or full, so the earlier result stays */
         lambda__delivery(event)->actions->needs_watermarks |= !atomic_exchange(&slot->outputs.is_outdated, true);
     lambda__say(slot, "%s %s, an effect of %s, was refused%s: %s", lambda__effect_verb(effect), effect->key,

@@ -80,12 +80,10 @@ void lambda__result_take(struct lambda__event *event)
 
 /* --- Sending --- */
 
-/* 0: nothing can be linked to the write, nor the write to another. A delete beside a backfill needs a fresh verdict. */
+/* 0: nothing can be linked to the write, nor the write to another. */
 static uint32_t link_shard(const struct lambda__event *event, const struct lambda__effect *effect)
 {
-    const struct lambda__outbox *outbox = &event->outbox;
-    const bool asks = effect->remove && outbox->backfill_to != 0;
-    return outbox->run == 0 || asks || effect->trigger || effect->confirms || effect->source != NULL ||
+    return event->outbox.run == 0 || effect->trigger || effect->confirms || effect->source != NULL ||
                    effect->value_size >= LINKED_BYTES_MAX
                ? 0
                : effect->shard;

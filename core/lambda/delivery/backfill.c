@@ -57,7 +57,7 @@ bool lambda__backfill_holds(struct lambda__event *event)
     struct lambda_feed *old = backfilling(live);
     const bool runs = old != NULL && old != live && lambda__feed_cursor(old) < BACKFILL_FINISHED;
     if (runs && event->origin.time > old->backfill_to && !run_origin_in_background(&event->origin))
-        event->outbox.backfill_to = old->backfill_to; /* for its deletes */
+        event->outbox.since = old->backfill_to; /* for its deletes */
     live->beside_split = runs && old->background == backfill_split(0, live->registered_ns).started_ns;
     const bool holds = live->beside_split && depends_on_order(event);
     if (holds && event->state != LAMBDA__HELD && event == live->oldest)

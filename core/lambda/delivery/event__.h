@@ -108,8 +108,7 @@ struct lambda__outbox {
     uint64_t covered;                /* as in struct run_commit */
     struct run_origin origin;        /* that its effects carry */
     uint64_t map_stamp;              /* likewise; see struct run_feed */
-    uint64_t backfill_to;            /* as in struct lambda_write */
-    uint64_t builds_since;           /* likewise */
+    uint64_t since;                  /* as in struct lambda_write */
     struct lambda__effect *refused;  /* the first write before `first` that needs a record or leaves a value, or NULL */
 };
 

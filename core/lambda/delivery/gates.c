@@ -7,10 +7,10 @@
 
 #include "core/lambda/commit/commit__.h"
 #include "core/lambda/delivery/join__.h"
-#include "protocol/event_time/corrections.h"
 #include "protocol/lambda/window_origin.h"
 
 #define CONTESTED_NS (20 * NS_PER_MS)
+#define UPGRADE_NS   NS_PER_S
 #define LEAD_MAX     256U /* the unfinished results of a line; a failover repeats the runs of at most so many */
 
 /* Calls to the outside should repeat as rarely as possible. A batch gets fuller while it waits, and its commit says
@@ -43,30 +43,18 @@ static bool needs_stored_state(const struct lambda__event *event)
            (event->line->stateful > 0 && (event->lambda->absent || event->ahead->outbox.kind == LAMBDA__RAN_ELSEWHERE));
 }
 
-static bool takes_away(const struct lambda__event *event)
-{
-    const struct lambda__effect *effect = event->outbox.first;
-    while (effect != NULL && !effect->remove && (effect->if_version & RUN_RETRACTS) == 0)
-        effect = effect->next;
-    return effect != NULL;
-}
-
 /* Can the two have the same earlier results? Their runs look for those in the store. A request has no event time. */
 static bool may_share_results(const struct lambda__event *event, const struct lambda__event *other)
 {
     return event->hash == other->hash && (event->object_time == other->object_time || event->replays || other->replays);
 }
 
-/* Only a retraction is placed rightly by a verdict that has not seen what the results ahead take away. */
 static bool needs_stored_results(const struct lambda__event *event)
 {
-    if (!lambda__event_revises(event))
-        return false;
-    const bool retracts = type_retracts(lambda__event_content_type(event), event->content_type_size);
-    for (const struct lambda__event *ahead = event->ahead; ahead != NULL; ahead = ahead->ahead)
-        if (may_share_results(event, ahead) || (!retracts && takes_away(ahead)))
-            return true;
-    return false;
+    const struct lambda__event *ahead = lambda__event_revises(event) ? event->ahead : NULL;
+    while (ahead != NULL && !may_share_results(event, ahead))
+        ahead = ahead->ahead;
+    return ahead != NULL;
 }
 
 static bool may_run_ahead(const struct lambda__event *event)
@@ -186,12 +174,21 @@ static bool is_contested(const struct lambda__event *event)
     return false;
 }
 
+/* Until all nodes are upgraded, a run can neither find its earlier results nor leave newer ones current. */
+static bool awaits_upgrade(const struct lambda__event *event)
+{
+    const uint32_t level = atomic_load(&lambda__delivery(event)->level); /* 0: the host has no cluster */
+    return level != 0 && level < RUN_REVISIONS_LEVEL &&
+           (run_origin_is_old(&event->origin) || (event->replays && !lambda__event_resumed(event)));
+}
+
 static bool held_back(struct lambda__event *event)
 {
     const struct lambda *lambda = event->lambda;
+    const uint64_t pause_ns = awaits_upgrade(event) ? UPGRADE_NS : is_contested(event) ? CONTESTED_NS : 0;
     uint64_t due = 0;
-    if (is_contested(event)) {
-        lambda__event_wait(event, LAMBDA__FOR_RETRY, lambda__delivery(event)->now_ns + CONTESTED_NS);
+    if (pause_ns != 0) {
+        lambda__event_wait(event, LAMBDA__FOR_RETRY, lambda__delivery(event)->now_ns + pause_ns);
         return true;
     }
     if (lambda__joins(lambda) && lambda__join_holds(event))

@@ -99,7 +99,7 @@ struct lambda__event *lambda__event_create(struct lambda_feed *feed, struct lamb
     event->object_time = version->object_time;
     event->origin = *origin;
     event->operation = version->operation;
-    event->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
+    event->deleted = (version->flags & VERSION_TOMBSTONE) != 0 || version_is_late_delete(version);
     event->lost = (version->flags & VERSION_LOST) != 0;
     event->hash = crc32c(version->key, version->key_size);
     event->key_size = version->key_size;

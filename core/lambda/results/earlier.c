@@ -211,8 +211,8 @@ static bool may_be_own(const struct earlier *self, const struct authored *versio
 {
     if ((version->view.record->flags & WIRE_RECORD_RESTORED) != 0)
         return self->takes_restored;
-    return version->evidence == nullptr && (version->author->flags & WIRE_AUTHOR_RUN) != 0 &&
-           is_of_event(self, version->author, nullptr);
+    return (version->author->flags & WIRE_AUTHOR_RUN) != 0 &&
+           (self->takes_any || (version->evidence == nullptr && is_of_event(self, version->author, nullptr)));
 }
 
 static enum sluice_status add_result(struct earlier *self, const char *key, const struct authored *version)

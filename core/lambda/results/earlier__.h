@@ -35,6 +35,7 @@ struct earlier {
     const char *window;  /* its registration; NULL: it is an event */
     uint64_t from, to;   /* the event's time, or the times of the window with its end */
     bool takes_restored; /* a version that does not name its writer counts, if it is alone at its event time */
+    bool takes_any;      /* so does any other, because the event of a result is unknown */
 
     struct bytes events; /* struct earlier_event: first the event, then those whose place it has taken */
     bool is_superseded;  /* the event no longer counts */

@@ -13,8 +13,8 @@ static bool has_label(const struct sluice_event *view, const char *name)
 
 /* --- Before the run --- */
 
-/* One origin can have several lists, whose answers the run could not tell apart. For those, the shard finds the earlier
- * answer by its event time. */
+/* One origin can have several lists, whose answers the run could not tell apart. Those find the earlier answer
+ * by its event time. */
 static bool knows_answer(const struct sluice_context *context, const struct lambda__event *event,
                          const struct lambda__timer *timer, bool is_retraction)
 {
@@ -30,7 +30,7 @@ static enum revision_kind kind_of(const struct sluice_context *context, const st
     const struct sluice_event *view = context->event;
     const uint32_t marks = run_origin_marks(&event->origin);
     const bool is_fan_in = (context->lambda->timed & LAMBDA__FAN_IN) != 0;
-    if (context->reads_only || (is_fan_in && !knows_answer(context, event, timer, is_retraction)) ||
+    if ((is_fan_in && !knows_answer(context, event, timer, is_retraction)) ||
         (timer != nullptr ? !is_fan_in && timer->timed.kind != LAMBDA__WINDOW : view->object.version == 0))
         return REVISION_NONE;
     if (timer != nullptr && is_fan_in && !lambda__answers_again(timer))
@@ -108,12 +108,15 @@ bool revision__begin(struct revision *self, struct sluice_context *context, cons
         self->skips = true;
         return true;
     }
-    if (context->host->options.env.authors == nullptr ||
-        atomic_load(&context->host->delivery.level) < RUN_REVISIONS_LEVEL ||
-        (self->kind = kind_of(context, event, timer, self->skips)) == REVISION_NONE)
+    if (context->host->options.env.authors == nullptr || context->reads_only ||
+        atomic_load(&context->host->delivery.level) < RUN_REVISIONS_LEVEL)
         return true;
     earlier->context = context;
     earlier->takes_restored = (run_origin_marks(&event->origin) & RUN_ORIGIN_REPLACES) != 0;
+    self->kind = kind_of(context, event, timer, self->skips);
+    earlier->takes_any = self->kind == REVISION_NONE && earlier->takes_restored;
+    if (self->kind == REVISION_NONE)
+        return true;
     if (timer != nullptr && timer->timed.kind == LAMBDA__WINDOW)
         return earlier__passed(context, find_window(earlier, timer));
     if (context->batch != nullptr)
@@ -260,7 +263,7 @@ static bool is_at(const struct earlier_result *result, const struct lambda__effe
 static struct earlier_result *untaken_at(const struct earlier *self, const struct lambda__effect *effect)
 {
     struct earlier_result *each = self->results;
-    while (each != nullptr && (each->is_taken || each->is_delete || !is_at(each, effect)))
+    while (each != nullptr && (each->is_taken || each->is_delete != effect->remove || !is_at(each, effect)))
         each = each->next;
     return each;
 }
@@ -279,7 +282,7 @@ constexpr uint64_t OVERRULED = UINT64_MAX;
 
 static bool is_overruled(const struct lambda__effect *effect)
 {
-    return compare__is_plain_put(effect) && effect->if_version == OVERRULED;
+    return (effect->flags & WIRE_IF_VERSION) == 0 && effect->if_version == OVERRULED;
 }
 
 static bool is_recomputed(const struct sluice_context *context)
@@ -296,7 +299,8 @@ static enum sluice_status match(struct revision *self, uint32_t member)
     for (struct lambda__effect *effect = earlier->context->outbox.first; effect != nullptr; effect = effect->next) {
         const bool creates = recomputes && !effect->remove && !effect->was_read && effect->codec == 0 &&
                              effect->flags == (WIRE_OBJECT_TIME | WIRE_IF_ABSENT);
-        if ((!compare__is_plain_put(effect) && !creates) || (member != 0 && effect->member != member))
+        const bool deletes = recomputes && effect->remove && effect->flags == WIRE_OBJECT_TIME; /* or it is swept */
+        if ((!compare__is_plain_put(effect) && !creates && !deletes) || (member != 0 && effect->member != member))
             continue;
         if (self->kind == REVISION_AGAIN && earlier->is_superseded) { /* its results may have been taken back already */
             effect->if_version = OVERRULED;
@@ -307,7 +311,7 @@ static enum sluice_status match(struct revision *self, uint32_t member)
         if (status != SLUICE_OK)
             return status;
         struct earlier_result *target = untaken_at(earlier, effect);
-        if (creates && target == nullptr)
+        if ((creates || deletes) && target == nullptr)
             continue;
         effect->flags = WIRE_OBJECT_TIME; /* its own earlier result does not count against its condition */
         const bool stays_away = (self->kind != REVISION_CORRECTION || earlier->is_superseded) &&
@@ -410,7 +414,7 @@ bool revision__finish(struct revision *self)
 {
     struct sluice_context *context = self->earlier.context;
     if (self->kind == REVISION_NONE)
-        return true;
+        return !self->earlier.takes_any || earlier__passed(context, match(self, 0));
     if (self->kind >= REVISION_REINSTATED) {
         drop_writes(&context->outbox, is_trigger);
         drop_states(&context->outbox, is_handlers_timer);

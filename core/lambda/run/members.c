@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "core/lambda/commit/commit__.h"
+#include "protocol/event_time/backdated.h"
 #include "protocol/event_time/corrections.h"
 
 static const struct sluice_event *event_at(const struct sluice_context *context, uint32_t index)
@@ -63,18 +64,22 @@ static uint64_t time_ahead(const struct sluice_context *context, const char *key
     return time;
 }
 
-/* A delete must also hide a value whose time is later than the event's, as one that a client has written. An old event
- * deletes no newer result, so only the value at its cut counts. 0: unknown; the delete gets its commit timestamp. */
-static uint64_t time_of_delete(struct sluice_context *context, const struct lambda__effect *effect, uint64_t time)
+/* A delete must also hide a value whose time is later than the event's, as one that a client has written. For an old
+ * event, that is the value at its cut, unless it is the result of a newer reading. 0: unknown; the delete gets its
+ * commit timestamp. */
+static uint64_t time_of_delete(struct sluice_context *context, const struct sluice_event *event,
+                               const struct lambda__effect *effect, uint64_t time)
 {
     const struct lambda_env *env = &context->host->options.env;
-    const bool is_old = run_origin_asks(&context->run->event->origin) || context->run->event->replays;
+    const bool is_old = run_origin_is_old(&context->run->event->origin) || context->run->event->replays;
     const struct lambda_call call = {.lambda = context->call.lambda,
                                      .at = is_old ? context->call.at : 0,
                                      .deadline_ns = context->call.deadline_ns,
                                      .without_value = true};
     struct lambda_object value = {0};
     if (time == WITHDRAWAL_TIME) /* the end of a withdrawal hides no reading, and so its delete hides no result */
+        return time;
+    if (labels_backdated(event->labels, strlen(event->labels)))
         return time;
     time = MAX(time, is_old ? 0 : time_ahead(context, effect->key));
     if (!lambda__env_enter(context->host))
@@ -83,8 +88,9 @@ static uint64_t time_of_delete(struct sluice_context *context, const struct lamb
     if (value.owner != NULL)
         env->release(env->arg, value.owner);
     lambda__env_leave(context->host);
+    const bool is_newer = is_old && value.object_time != value.time && time + BACKDATED_SKEW_NS < event->object.time_ns;
     if (status == SLUICE_OK)
-        return value.deleted ? time : MAX(time, value.object_time);
+        return value.deleted || is_newer ? time : MAX(time, value.object_time);
     return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? time : 0;
 }
 
@@ -98,7 +104,7 @@ void lambda__members_date(struct sluice_context *context)
                                                                                 : event->object.object_time_ns;
         if (effect->purpose != LAMBDA__EFFECT || (effect->flags & WIRE_OBJECT_TIME) != 0 || time == 0)
             continue;
-        effect->object_time = effect->remove ? time_of_delete(context, effect, time) : time;
+        effect->object_time = effect->remove ? time_of_delete(context, event, effect, time) : time;
         effect->flags |= effect->object_time != 0 ? WIRE_OBJECT_TIME : 0;
     }
 }

@@ -7,6 +7,7 @@
 #include "core/shard/machine/machine_bulk.h"
 #include "core/shard/machine/machine_cursors.h"
 #include "core/shard/machine/machine_order.h"
+#include "core/shard/machine/machine_precedence.h"
 #include "core/shard/machine/machine_timing.h"
 #include "protocol/close_prefix.h"
 #include "protocol/event_time/backdated.h"
@@ -27,10 +28,15 @@ uint64_t machine_began(const struct machine *self)
     return self->began;
 }
 
-static bool forces_tombstone(const struct wire_command *command, const struct wire_operation *operation)
+static bool forces_tombstone(const struct wire_command *command, const struct wire_operation *operation,
+                             const struct version *latest)
 {
-    return operation->kind == WIRE_DELETE && (operation->flags & ~WIRE_OBJECT_TIME) == 0 &&
-           wire_run_of(command) != NULL && (wire_run_of(command)->flags & WIRE_RUN_TOMBSTONE) != 0;
+    const struct wire_run *run = wire_run_of(command);
+    if (operation->kind != WIRE_DELETE || (operation->flags & ~WIRE_OBJECT_TIME) != 0 || run == NULL)
+        return false;
+    return (run->flags & WIRE_RUN_TOMBSTONE) != 0
+               ? operation->if_version == 0 || latest->object_time <= operation->if_version
+               : (run->flags & WIRE_RUN_REVISES) != 0 && latest->version != 0;
 }
 
 /* A patch that the leader has resolved against a missing key or its tombstone carries the whole value. */
@@ -154,11 +160,16 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
                 return checked;
         }
         struct version latest;
-        bool mirrored = (operation->flags & WIRE_MIRRORED) != 0, backdated = false;
+        const bool mirrored = (operation->flags & WIRE_MIRRORED) != 0;
+        enum precedence precedence = PRECEDENCE_CURRENT;
         enum sluice_status status = (operation->flags & WIRE_OBJECT_TIME) != 0
-                                        ? machine__check_backdated(self, command, &view, &backdated)
+                                        ? machine__precedence(self, command, &view, &precedence)
                                         : SLUICE_OK;
-        if (status != SLUICE_OK)
+        if (precedence == PRECEDENCE_REFUSED) {
+            outcome->status = SLUICE_CONDITION_FAILED;
+            outcome->detail = "the key has a newer result, and its history has no place for this one";
+        }
+        if (status != SLUICE_OK || precedence == PRECEDENCE_REFUSED)
             return status;
         status = operation->kind == WIRE_PUT && !mirrored ? versions_peek(self->versions, key, &latest)
                                                           : versions_latest(self->versions, key, false, &latest);
@@ -171,7 +182,8 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
         bool holds = (!mirrored || follows_in_mirror(&view, &latest, outcome)) &&
                      (self->imports > IMPORTS_BACKDATED && machine__withdraws(self, operation)
                           ? machine__withdrawal_holds(operation, &latest, outcome)
-                          : forces_tombstone(command, operation) ||
+                          : (precedence == PRECEDENCE_BACKDATED && operation->kind == WIRE_DELETE) ||
+                                forces_tombstone(command, operation, &latest) ||
                                 condition_holds(operation, &latest, current, number, verdict)) &&
                      (operation->kind != WIRE_PATCH || machine__patch_holds(&view, &latest, number, outcome));
         made[count] = machine_version(&view, entry, number,
@@ -181,10 +193,11 @@ static enum sluice_status write_prepare(struct machine *self, const struct entry
             outcome->status = SLUICE_CONFLICT;
             outcome->detail = "the key's version numbers are used up";
         }
-        if (backdated) {
-            made[count].flags |= VERSION_BACKDATED;
+        if (precedence == PRECEDENCE_BACKDATED) {
+            made[count].flags = VERSION_BACKDATED; /* a delete is then no tombstone; see DELETES_LABEL */
             machine__note_backdated(self, facts);
-            note_if_behind(&latest, &made[count], outcome);
+            if (wire_run_of(command) == NULL && !mirrored)
+                note_if_behind(&latest, &made[count], outcome);
         }
         if ((operation->flags & WIRE_OBJECT_TIME) != 0 || latest.flags != 0) {
             made[count].flags |= machine__object_time_flags(self, &latest, entry, operation);

@@ -3,6 +3,7 @@
 #include "core/shard/machine/machine__.h"
 #include "core/shard/machine/machine_bulk.h"
 #include "core/shard/machine/machine_order.h"
+#include "core/shard/machine/machine_precedence.h"
 #include "core/versions/step.h"
 #include "protocol/close_prefix.h"
 #include "protocol/retained.h"
@@ -52,7 +53,7 @@ static void read_operation(const struct machine *self, const struct wire_command
         read_version(self->versions, key, view->operation->if_version);
     if ((view->operation->flags & WIRE_OBJECT_TIME) != 0 && self->order != ORDER_UNTRACKED)
         read_order(self->versions, key, wire_is_bulk(view->operation) ? view->operation->object_time : UINT64_MAX);
-    ignore(machine__check_backdated(self, command, view, &(bool){false}));
+    ignore(machine__precedence(self, command, view, &(enum precedence){}));
     if (wire_is_bulk(view->operation))
         machine__bulk_look_ahead(self, view);
     if ((view->operation->flags & WIRE_IF_VERSION) != 0)

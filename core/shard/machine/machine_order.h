@@ -24,12 +24,6 @@ bool machine_may_hide_late(const struct machine *self);
  * did not if only its pipeline has lagged. */
 bool machine_came_late(const struct machine *self, const struct wire_command *command,
                        const struct wire_operation *operation, const struct version *made);
-/* Is it a plain put, which becomes the current value only if its event time is not older than that value's? */
-bool machine_may_backdate(const struct machine *self, const struct wire_command *command,
-                          const struct wire_operation_view *view);
-/* Is it such a put, and older? */
-enum sluice_status machine__check_backdated(const struct machine *self, const struct wire_command *command,
-                                            const struct wire_operation_view *view, bool *out);
 /* Adds the flags to a version that follows `latest` (number 0: there is none). `run` is NULL unless a lambda wrote it.
  * Views that `latest` has borrowed become invalid. */
 enum sluice_status machine__mark_order(struct machine *self, const struct wire_run *run, const struct version *latest,

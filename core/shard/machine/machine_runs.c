@@ -3,9 +3,7 @@
 #include <stdlib.h>
 
 #include "core/shard/machine/machine__.h"
-#include "core/shard/machine/machine_bulk.h"
 #include "core/shard/machine/machine_cursors.h"
-#include "core/shard/machine/machine_order.h"
 #include "core/versions/readings/backdated.h"
 #include "protocol/lambda/backfill/precedence.h"
 #include "protocol/lambda/checkpoint.h"
@@ -182,22 +180,6 @@ static enum sluice_status admit_guard(struct machine *self, const struct wire_co
     return changed ? refuse(outcome, SLUICE_CONFLICT, "the key has changed since the backfill read it") : SLUICE_OK;
 }
 
-/* A result for the history has no guard. If the key's values have all been taken back since its verdict, it would fail,
- * although it should now become current. */
-static enum sluice_status admit_backdated(struct machine *self, const struct wire_command *command,
-                                          struct machine_outcome *outcome)
-{
-    const struct wire_operation_view view = wire_operation_first(command);
-    uint64_t current = 0;
-    if (self->order != ORDER_COUNTS_LATE || !machine_has_corrections(self) || !machine_is_backdated(&view))
-        return SLUICE_OK;
-    const enum sluice_status status =
-        machine__current_number(self, (struct slice){view.key, view.operation->key_size}, &current);
-    return status == SLUICE_OK && current == MACHINE_NO_VALUE
-               ? refuse(outcome, SLUICE_CONFLICT, "the key has lost its value since the backfill read it")
-               : status;
-}
-
 static bool is_oldest(const struct wire_command *command, const struct wire_run *run)
 {
     if ((run->flags & WIRE_RUN_LEDGER) != 0)
@@ -254,8 +236,8 @@ enum sluice_status runs__admit(struct machine *self, const struct wire_command *
         return refuse(outcome, SLUICE_CONFLICT, "the write that this one follows has not been applied");
     if (!fits(self, command, run))
         return refuse(outcome, SLUICE_BUSY, "too many committed effects of lambdas have yet to be sent");
-    if (run->check_count == 0 && wire_command_yields(command))
-        return (command->request_digest != 0 ? admit_guard : admit_backdated)(self, command, outcome);
+    if (run->check_count == 0 && wire_command_has_guard(command))
+        return admit_guard(self, command, outcome);
     return admit_checks(self, run, outcome);
 }
 

@@ -39,23 +39,6 @@ static enum sluice_status read_list(struct versions *versions, const char *key, 
     return SLUICE_OK;
 }
 
-enum sluice_status causes__parked_at(struct versions *versions, uint64_t origin_time, uint64_t *out)
-{
-    struct version list;
-    struct parked_origin each;
-    const enum sluice_status status = read_list(versions, PARKED_ORIGINS_KEY, &list);
-    *out = UINT64_MAX;
-    if (status != SLUICE_OK)
-        return status;
-    for (size_t at = 0; at + sizeof(each) <= list.value_size; at += sizeof(each)) {
-        memcpy(&each, (const uint8_t *)list.value + at, sizeof(each));
-        if (each.time == origin_time && each.parked < *out)
-            *out = each.parked;
-    }
-    version_release(&list);
-    return SLUICE_OK;
-}
-
 enum sluice_status causes__backfill_end(struct versions *versions, uint64_t least, uint64_t *out)
 {
     struct version list;

@@ -14,7 +14,5 @@ enum sluice_status causes__read(struct versions *versions, const struct version 
                                 struct wire_operation_view *view) SLUICE_MUST_CHECK;
 /* The earliest end of a restored backfill's range from `least` on, or UINT64_MAX. */
 enum sluice_status causes__backfill_end(struct versions *versions, uint64_t least, uint64_t *out) SLUICE_MUST_CHECK;
-/* When the backup's event with an origin of this time was parked, or UINT64_MAX. */
-enum sluice_status causes__parked_at(struct versions *versions, uint64_t origin_time, uint64_t *out) SLUICE_MUST_CHECK;
 
 #endif

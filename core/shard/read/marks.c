@@ -87,7 +87,7 @@ enum sluice_status marks__origin(const struct replica *replica, const struct hos
     const bool is_result = wire_run_of(command) != NULL;
     const uint32_t old = version_is_backdated(version) ? RUN_ORIGIN_BACKGROUND : 0;
     const bool came_late = is_late_arrival(replica, command, version);
-    if (!is_result || !run_origin_asks(out))
+    if (!is_result || !run_origin_is_old(out))
         out->cycle_hops |= old;
     if (came_late || (!is_result && is_late_import(replica, version)))
         out->cycle_hops |= RUN_ORIGIN_AMENDS;
@@ -115,7 +115,7 @@ static bool was_unawaited(const struct replica *replica, const struct version *v
     const struct host_env *env = &replica->host->env;
     const struct map *map = env->map != NULL ? env->map(env->arg) : NULL;
     bool is_known = false;
-    if (run_origin_asks(origin) || origin->time + STAGES_STOPPED_WAIT_NS < version->time)
+    if (run_origin_is_old(origin) || origin->time + STAGES_STOPPED_WAIT_NS < version->time)
         return true;
     for (size_t i = 0; map != NULL && i < map->lambda_count; i++) {
         if (!outputs_cover(map->lambdas[i].outputs, version->key, version->key_size))

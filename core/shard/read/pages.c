@@ -7,7 +7,6 @@
 #include "core/shard/read/entry_reader.h"
 #include "core/shard/read/history.h"
 #include "core/shard/read/list_scopes.h"
-#include "core/shard/read/precedence.h"
 #include "core/shard/read/purged.h"
 #include "core/shard/read/read__.h"
 #include "core/shard/read/read_cut.h"
@@ -17,7 +16,6 @@
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/order.h"
 #include "protocol/event_time/progress.h"
-#include "protocol/lambda/result_origin.h"
 #include "protocol/map/timing.h"
 #include "protocol/stored_type.h"
 
@@ -28,13 +26,11 @@ struct page {
     uint64_t until_ns; /* monotonic */
     uint32_t flags;    /* of the request */
     bool with_values, internal, more;
-    bool replaced_only;           /* see query_list */
-    bool orders, carries;         /* see protocol/backup/restored_order.h */
-    bool has_lateness;            /* its pool; set only for LIST_LACKING_READINGS */
-    bool origins;                 /* see protocol/lambda/result_origin.h */
-    const struct version *latest; /* of the key that a listing is visiting */
-    struct entry_reader *tags;    /* not NULL: a listing with origin tags */
-    uint64_t tag;                 /* of the version that is being visited */
+    bool replaced_only;        /* see query_list */
+    bool orders, carries;      /* see protocol/backup/restored_order.h */
+    bool has_lateness;         /* its pool; set only for LIST_LACKING_READINGS */
+    struct entry_reader *tags; /* not NULL: a listing with origin tags */
+    uint64_t tag;              /* of the version that is being visited */
     enum sluice_status status;
     uint64_t damaged;   /* looking for the entry that can't be read: its revision */
     uint32_t skipped;   /* keys */
@@ -106,17 +102,8 @@ static enum sluice_status append_ordered(struct page *page, const struct version
 static bool page_visit(void *arg, const struct version *version)
 {
     struct page *page = arg;
-    char field[WIRE_STORED_TYPE_BYTES_MAX];
-    struct version labeled;
     if (page_omits(page, version))
         return true;
-    if (page->origins && page->left > 0) {
-        labeled = *version;
-        version = &labeled;
-        page->status = precedence__label_origin(page->replica, page->latest, 0, &labeled, field);
-        if (page->status != SLUICE_OK)
-            return false;
-    }
     size_t size =
         wire_record_bytes(version->key_size, version->content_type_size, page->with_values ? version->value_size : 0);
     if (page->left == 0 || (page->body.size > 0 && page->body.size + size > WIRE_PAGE_BYTES)) {
@@ -274,9 +261,7 @@ static enum sluice_status visit_number(struct page *page, struct slice key, uint
     const enum sluice_status status = versions_by_version(page->replica->versions, key, number, with_value, &version);
     if (status != SLUICE_OK)
         return status;
-    page->latest = &version;
     (void)page->visit(page, &version);
-    page->latest = NULL;
     version_release(&version);
     return page->status;
 }
@@ -342,7 +327,6 @@ static bool current_visit(void *arg, const struct version *latest)
             return page->status == SLUICE_OK && !page->more;
         page->status = SLUICE_OK;
     }
-    page->latest = latest;
     const bool backs_up = page->query->skips_purged;
     const bool with_value = page->with_values && page->visit == page_visit;
     if (page->query->by_event_time || (backs_up && !with_value) || !version_is_backdated(latest))
@@ -418,6 +402,8 @@ static bool reading_visit(void *arg, const struct version *version)
         page->status = corrections_hide(page->corrections, version, &hidden);
     if (page->status != SLUICE_OK || repeats)
         return page->status == SLUICE_OK;
+    struct version reading;
+    version = version_as_reading(version, &reading);
     if (!hidden)
         return page->visit(page, version);
     if (query->by_event_time)
@@ -517,7 +503,6 @@ void pages__serve_list(struct replica *self, void *link, const struct wire_heade
                         .orders = query->list.orders,
                         .carries = query->list.readings == LIST_CARRIES_READINGS,
                         .has_lateness = query->list.readings == LIST_LACKING_READINGS && has_lateness(self),
-                        .origins = query->list.origins,
                         .tags = query->list.tags ? &log : NULL,
                         .internal = (header->flags & WIRE_FLAG_ADMIN) != 0};
     const bool sparse =

@@ -12,7 +12,6 @@
 #include "core/shard/machine/machine_scopes.h"
 #include "core/shard/read/causes.h"
 #include "core/shard/read/entry_reader.h"
-#include "core/shard/read/precedence.h"
 #include "core/shard/read/purged.h"
 #include "core/shard/read/range_walks.h"
 #include "core/shard/read/read__.h"
@@ -23,7 +22,6 @@
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/order.h"
 #include "core/versions/step.h"
-#include "protocol/lambda/result_origin.h"
 #include "protocol/query/range_filter.h"
 #include "protocol/stored_type.h"
 
@@ -146,19 +144,6 @@ static enum sluice_status find_order(const struct range *self, const struct vers
     return versions_order_of(versions, version, is_first, out);
 }
 
-/* A backup's range has the origins of all results, because a restore can end at any time within it. */
-static enum sluice_status label_origin(const struct range *self, struct version *version,
-                                       char field[WIRE_STORED_TYPE_BYTES_MAX])
-{
-    const struct version result = *version;
-    const bool is_untimed = version->object_time == version->time;
-    if (version_is_backdated(version) ||
-        (is_untimed ? !self->restored && wire_run_of(self->log.command) == NULL
-                    : !stored_type_may_have_labels(version->content_type, version->content_type_size)))
-        return SLUICE_OK; /* a client wrote it, or it has an event time and is no copy */
-    return precedence__label_origin(self->replica, &result, self->query->time_to, version, field);
-}
-
 static enum sluice_status take_version(struct range *self, const struct version *version, uint32_t number, bool ordered)
 {
     const size_t at = self->body.size;
@@ -189,13 +174,6 @@ static enum sluice_status take_version(struct range *self, const struct version 
     if ((version->flags & VERSION_LATE) != 0 && self->query->range.detail != RANGE_PLAIN &&
         range_walks__backs_up(self->query))
         version = versions_label_late(self->replica->versions, version, &late);
-    if (self->query->range.detail == RANGE_ORIGINS && self->values) {
-        marked = *version;
-        version = &marked;
-        status = label_origin(self, &marked, field);
-        if (status != SLUICE_OK)
-            return status;
-    }
     if ((version->flags & VERSION_TOMBSTONE) != 0 &&
         (self->query->range.detail == RANGE_ORIGINS || self->query->range.detail == RANGE_ORDERS)) {
         marked = purged__marked(self->replica, version, purge_field);
@@ -213,6 +191,8 @@ static enum sluice_status take_version(struct range *self, const struct version 
         return SLUICE_CORRUPT;
     }
     self->left = host__now(self->replica->host) < self->until_ns ? self->left - 1 : 0;
+    struct version reading;
+    version = copies(self) ? version : version_as_reading(version, &reading);
     status = serve__append(&self->body, self->replica, version, self->flags, self->values);
     if (status != SLUICE_OK)
         return status;

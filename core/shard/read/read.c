@@ -515,7 +515,7 @@ static void serve_read_now(struct replica *self, void *link, const struct wire_h
         break;
     case QUERY_AUTHOR:
     case QUERY_AUTHORS:
-    case QUERY_PRECEDENCE:
+    case QUERY_VERDICT:
         serve_author(self, link, header, query, tries);
         break;
     case QUERY_LIST:

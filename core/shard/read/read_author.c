@@ -2,13 +2,12 @@
 
 #include "core/base/panic.h"
 #include "core/shard/common/common__.h"
-#include "core/shard/read/precedence.h"
 #include "core/shard/replication/repair.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/corrections.h"
 #include "core/versions/step.h"
 #include "core/versions/walk/outline.h"
-#include "protocol/lambda/backfill/precedence.h"
+#include "protocol/lambda/author.h"
 
 enum sluice_status logged__read(struct versions *versions, uint64_t revision, uint32_t operation, struct logged *out,
                                 uint64_t *damaged)
@@ -111,6 +110,8 @@ static bool add_to_page(void *arg, const struct version *version)
 {
     struct page *self = arg;
     struct logged logged = {0};
+    struct version reading;
+    version = version_as_reading(version, &reading);
     bool hidden = version_is_restated(version);
     self->status = hidden ? SLUICE_OK : corrections_hide(self->corrections, version, &hidden);
     if (self->status == SLUICE_OK)
@@ -162,11 +163,8 @@ enum sluice_status read_author__reply(struct replica *self, const struct query *
     struct logged logged = {0};
     struct version version;
     *damaged = 0;
-    if (query->kind == QUERY_PRECEDENCE) {
-        struct wire_precedence precedence;
-        const enum sluice_status found = precedence__find(self, query, &precedence, damaged);
-        return found != SLUICE_OK ? found : bytes_append(out, &precedence, sizeof(precedence));
-    }
+    if (query->kind == QUERY_VERDICT) /* its write waits until the node is upgraded */
+        return SLUICE_UNAVAILABLE;
     if (query->kind == QUERY_AUTHORS)
         return reply_page(&(struct page){.replica = self, .flags = flags, .out = out, .damaged = damaged}, query);
     enum sluice_status status =

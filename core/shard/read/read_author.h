@@ -1,4 +1,4 @@
-/* Answers to QUERY_AUTHOR, QUERY_AUTHORS and QUERY_PRECEDENCE: see protocol/lambda/author.h. */
+/* Answers to QUERY_AUTHOR and QUERY_AUTHORS: see protocol/lambda/author.h. */
 #ifndef SHARD_READ_AUTHOR_H
 #define SHARD_READ_AUTHOR_H
 

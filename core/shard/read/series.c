@@ -434,6 +434,8 @@ static bool visit(void *arg, const struct version *version)
 {
     struct scan *self = arg;
     struct series_position *position = &self->request.position;
+    struct version reading;
+    version = version_as_reading(version, &reading);
     const uint64_t time = self->by_event_time ? version->object_time : version->time;
     bool shown = (self->table != NULL || wants_states(self) || (version->flags & VERSION_TOMBSTONE) == 0) &&
                  (time >= self->request.from_ns || self->looks_back);

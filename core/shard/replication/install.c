@@ -116,8 +116,8 @@ static enum sluice_status versions_of(const struct entry *entry, const uint8_t *
         made[*made_count] = command->kind == WIRE_COMMAND_RESTORE
                                 ? machine_version_restored(&view, entry, i)
                                 : machine_version(&view, entry, i, peer_made_version(number));
-        if (view.operation->kind == WIRE_PUT && (peer_made_flags(number) & PEER_MADE_BACKDATED) != 0)
-            made[*made_count].flags |= VERSION_BACKDATED;
+        if (view.operation->kind != WIRE_PATCH && (peer_made_flags(number) & PEER_MADE_BACKDATED) != 0)
+            made[*made_count].flags = (made[*made_count].flags & ~VERSION_TOMBSTONE) | VERSION_BACKDATED;
         made[*made_count].flags |=
             peer_made_flags(number) & (VERSION_IN_ORDER | VERSION_TIED | VERSION_CORRECTED | VERSION_IMPORTED);
         made[(*made_count)++].flags |= peer_made_flags(number) & (VERSION_LATE | VERSION_OBJECT_TIME | VERSION_AHEAD);

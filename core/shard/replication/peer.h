@@ -22,7 +22,7 @@
 constexpr uint8_t PEER_HEADER_VERSION_MIN = 2;
 
 /* In a snapshot, the flag of a placeholder's versions. It has the bit of VERSION_BACKDATED, which therefore travels in
- * that of VERSION_DELTA: only a put is backdated, and only a patch is a delta. */
+ * that of VERSION_DELTA: only a patch is a delta, and none is backdated. */
 #define PEER_MADE_LOST      256u
 #define PEER_MADE_BACKDATED 2u
 

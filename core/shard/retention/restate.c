@@ -18,16 +18,17 @@
 #include "core/shard/background.h"
 #include "core/shard/common/common__.h"
 #include "core/shard/machine/machine_bulk.h"
-#include "core/shard/machine/machine_order.h"
+#include "core/shard/machine/machine_precedence.h"
 #include "core/shard/replication/repair.h"
 #include "core/versions/readings/backdated.h"
 #include "core/versions/readings/corrections.h"
 #include "core/versions/step.h"
-#include "protocol/lambda/backfill/precedence.h"
+#include "protocol/lambda/run.h"
 
-#define PATIENCE_NS  (5 * NS_PER_S)   /* for the importer while retention waits, and between two attempts */
-#define ABANDONED_NS (600 * NS_PER_S) /* for the importer otherwise */
-#define MIRROR_NS    NS_PER_S         /* for the reinstatement of a mirror's source */
+#define PATIENCE_NS  (5 * NS_PER_S)    /* for the importer while retention waits, and between two attempts */
+#define ABANDONED_NS (600 * NS_PER_S)  /* for the importer otherwise */
+#define MIRROR_NS    NS_PER_S          /* for the reinstatement of a mirror's source */
+#define DELETED_NS   (100 * NS_PER_MS) /* for further results below a tombstone */
 #define STEP_NS      (2 * NS_PER_MS)
 #define IDLE_NS      NS_PER_S
 #define STEP_KEYS    256U
@@ -162,7 +163,7 @@ void restate__applied(struct restate *self, struct replica *replica, const struc
         const struct bulk_condition condition = bulk_condition_of(view.operation);
         const bool announces = condition.restates && condition.follows == 0;
         const bool imports = wire_is_bulk(view.operation) ? !announces : (view.operation->flags & WIRE_MIRRORED) != 0;
-        const bool backfilled = wire_command_yields(command);
+        const bool backfilled = wire_run_of(command) != NULL;
         if ((imports || backfilled) && machine_is_backdated(&view)) {
             note(self, name, entry->time, host__turn(replica->host), backfilled);
             const bool mirrored = (view.operation->flags & WIRE_MIRRORED) != 0;
@@ -175,10 +176,13 @@ void restate__applied(struct restate *self, struct replica *replica, const struc
         struct restate_key *key = find(self, name);
         struct backdated latest;
         if (key == NULL && machine_may_backdate(replica->machine, command, &view) &&
-            find_backdated(replica, name, &latest) == SLUICE_OK)
-            note(self, name, entry->time, host__turn(replica->host), false);
-        else if (key != NULL && find_backdated(replica, name, &latest) == SLUICE_NOT_FOUND)
+            find_backdated(replica, name, &latest) == SLUICE_OK) {
+            note(self, name, entry->time, host__turn(replica->host), backfilled);
+            if (backfilled) /* the key may be deleted */
+                note_corrected(self, name, host__turn(replica->host) + DELETED_NS);
+        } else if (key != NULL && find_backdated(replica, name, &latest) == SLUICE_NOT_FOUND) {
             forget(self, key);
+        }
     }
 }
 
@@ -306,14 +310,19 @@ static bool set_source_time(struct stored_labels *labels, uint64_t time)
     return true;
 }
 
-static enum sluice_status propose_delete(struct replica *replica, struct slice name, struct backdated latest)
+/* `restated` is the event time of the tombstone that it repeats, or 0 if it ends a withdrawal. */
+static enum sluice_status propose_delete(struct replica *replica, struct slice name, struct backdated latest,
+                                         uint64_t restated)
 {
     const struct version tombstone = {
-        .key = name.data, .key_size = (uint32_t)name.size, .object_time = WITHDRAWAL_TIME};
+        .key = name.data, .key_size = (uint32_t)name.size, .object_time = restated ?: WITHDRAWAL_TIME};
     const struct wire_operation delete = {.kind = WIRE_DELETE, .flags = WIRE_IF_VERSION, .if_version = latest.number};
     struct stored_labels labels = {0};
     struct stored_type type = stored_type_read("", 0);
-    if (latest.source_time != 0 && set_source_time(&labels, latest.source_time)) {
+    if ((restated != 0 && !labels_add_number(&labels, RESTATED_LABEL, restated)) ||
+        (latest.source_time != 0 && !set_source_time(&labels, latest.source_time)))
+        return SLUICE_UNPROCESSABLE;
+    if (labels.size > 0) {
         type.labels = labels.text;
         type.labels_size = labels.size;
     }
@@ -366,8 +375,8 @@ void restate__announce(struct replica *replica, const struct wire_command *comma
     }
 }
 
-/* NOT_FOUND: the key needs no restatement, or can never get one. Unless it is `due`, only a superseded value gets a
- * successor. */
+/* NOT_FOUND: the key needs no restatement, or can never get one. Unless it is `due`, only a superseded value or a
+ * tombstone gets a successor. */
 static enum sluice_status restate_key(struct restate *self, struct replica *replica, struct restate_key *key, bool due)
 {
     const struct slice name = {key->name, key->hh.keylen};
@@ -379,6 +388,7 @@ static enum sluice_status restate_key(struct restate *self, struct replica *repl
     if (status != SLUICE_OK)
         return status;
     const uint64_t revision = current.revision;
+    const uint64_t deleted_at = (current.flags & VERSION_TOMBSTONE) != 0 ? current.object_time : 0;
     uint64_t number = current.version;
     bool superseded = false;
     status = versions_superseded(replica->versions, &current, &superseded);
@@ -387,12 +397,14 @@ static enum sluice_status restate_key(struct restate *self, struct replica *repl
         status = versions_remaining(replica->versions, name, &key->search, &number);
     if (status != SLUICE_OK || versions_deferred(replica->versions))
         return status != SLUICE_OK ? status : SLUICE_AGAIN;
+    if (!superseded && deleted_at != 0) /* until then, counts and retention take the key for a live one */
+        return propose_delete(replica, name, latest, deleted_at);
     if (!superseded && !due) {
         set_check(self, key, 0);
         return SLUICE_OK;
     }
     if (number == 0)
-        return propose_delete(replica, name, latest);
+        return propose_delete(replica, name, latest, 0);
     status = number == latest.number && !superseded
                  ? SLUICE_NOT_FOUND
                  : versions_by_version(replica->versions, name, number, true, &current);

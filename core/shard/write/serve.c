@@ -16,7 +16,7 @@
 #include "core/shard/write/write__.h"
 #include "core/versions/delta.h"
 #include "protocol/bulk.h"
-#include "protocol/lambda/backfill/precedence.h"
+#include "protocol/lambda/run.h"
 #include "protocol/lambda/run_request.h"
 #include "protocol/lambda/total.h"
 #include "protocol/lambda/waiting.h"
@@ -182,7 +182,7 @@ static const char *refusal(struct replica *self, const struct wire_header *heade
     if (header->map_epoch > host->map_epoch && patch__needs_codec(command) && !machine_answered(self->machine, command))
         return "the leader has not learnt the client's cluster map yet, which may change the codec; nothing was "
                "applied";
-    if (command->kind == WIRE_COMMAND_WRITE && wire_command_marks(command) != 0)
+    if (command->kind == WIRE_COMMAND_WRITE && wire_run_of(command) != NULL)
         restate__announce(self, command);
     if (has_put(command, may_import)) {
         restate__announce(self, command);

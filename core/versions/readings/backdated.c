@@ -24,6 +24,12 @@ const struct version *version_with_mark(const struct version *version, const cha
     return &scratch->version;
 }
 
+bool backdated__deletes(const struct version *version)
+{
+    const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
+    return labels_have(type.labels, type.labels_size, DELETES_LABEL) && version_is_backdated(version);
+}
+
 /* --- The current value --- */
 
 /* For a version that only a hold keeps. */

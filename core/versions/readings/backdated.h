@@ -26,12 +26,32 @@ static inline bool version_is_backdated(const struct version *version)
     return labels_backdated(type.labels, type.labels_size);
 }
 
+/* A tombstone can be restated too. */
 static inline bool version_is_restated(const struct version *version)
 {
-    if (!version_may_be_marked(version))
+    if ((version->flags & VERSION_OBJECT_TIME) == 0 ||
+        !stored_type_may_have_labels(version->content_type, version->content_type_size))
         return false;
     const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
     return labels_restated(type.labels, type.labels_size, version->object_time);
+}
+
+bool backdated__deletes(const struct version *version);
+
+/* See DELETES_LABEL. */
+static inline bool version_is_late_delete(const struct version *version)
+{
+    return version->value_size == 0 && version_may_be_marked(version) && backdated__deletes(version);
+}
+
+/* The version as a history shows it, with a late delete as a tombstone. The result borrows from both arguments. */
+static inline const struct version *version_as_reading(const struct version *version, struct version *scratch)
+{
+    if (!version_is_late_delete(version))
+        return version;
+    *scratch = *version;
+    scratch->flags |= VERSION_TOMBSTONE;
+    return scratch;
 }
 
 struct labeled_version {
@@ -50,7 +70,8 @@ static inline const struct version *version_labeled(const struct version *versio
 }
 
 /* The key's current value while version `number` was its latest: the last one up to there that is not backdated, or
- * `number` itself if that value is no longer retained. */
+ * `number` itself if that value is no longer retained. It is a tombstone if the state machine has backdated the version
+ * after that. */
 enum sluice_status versions_current(struct versions *self, struct slice key, uint64_t number, bool with_value,
                                     struct version *out) SLUICE_MUST_CHECK;
 /* What reads show while a backdated version is its key's latest: that value or, if a correction has superseded it, the
@@ -86,8 +107,9 @@ enum sluice_status versions_repeats(struct versions *self, const struct version 
 enum sluice_status versions_count_readings(struct versions *self, struct slice key, uint64_t time, uint32_t limit,
                                            uint32_t *out) SLUICE_MUST_CHECK;
 
-/* The number of the last version up to `number` that is not backdated; 0: that is a tombstone, or is not retained.
- * NOT_FOUND: the key's history has no version up to there. It costs little while a run of backdated versions grows. */
+/* The number of the last version up to `number` that is not backdated; 0: it is not retained, or is a tombstone that no
+ * flagged version follows. NOT_FOUND: the key's history has no version up to there. It costs little while a run of
+ * backdated versions grows. */
 enum sluice_status current__in_history(struct versions *self, struct slice key, uint64_t number, uint64_t *out);
 
 /* --- Between coverage.c and object_time.c --- */

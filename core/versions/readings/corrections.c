@@ -470,7 +470,7 @@ static bool consider(void *arg, const struct version *version)
         !is_retracted(self->corrections, version)) {
         self->time = version->object_time;
         self->number = version->version;
-        self->deleted = (version->flags & VERSION_TOMBSTONE) != 0;
+        self->deleted = (version->flags & VERSION_TOMBSTONE) != 0 || version_is_late_delete(version);
         self->spare = version_is_spare(version);
     }
     return version->version > self->recent;

@@ -22,7 +22,16 @@ struct walk {
     uint64_t number, time; /* of the last version seen */
     uint64_t steps;
     bool ended;
+    bool was_flagged; /* that version has VERSION_BACKDATED */
 };
+
+/* For the first version that is not backdated. */
+static void place_at(struct current_place *self, const struct version *version, bool is_followed_by_flag)
+{
+    const bool is_tombstone = (version->flags & VERSION_TOMBSTONE) != 0;
+    self->number = is_tombstone ? 0 : version->version;
+    self->tombstone = is_tombstone && is_followed_by_flag ? version->version : 0;
+}
 
 static bool step_back(void *arg, const struct version *version)
 {
@@ -32,8 +41,9 @@ static bool step_back(void *arg, const struct version *version)
     self->time = version->time;
     self->steps++;
     self->ended = !version_is_backdated(version);
-    if (self->ended && (version->flags & VERSION_TOMBSTONE) == 0)
-        self->place.number = version->version;
+    if (self->ended)
+        place_at(&self->place, version, self->was_flagged);
+    self->was_flagged = (version->flags & VERSION_BACKDATED) != 0;
     return !self->ended;
 }
 
@@ -104,6 +114,7 @@ struct growing {
     const struct versions *versions;
     struct current_slot waypoint; /* the newest one that is not cached, if it has a number; the result in any case */
     bool in_history;              /* the walk has met a version */
+    bool was_flagged;             /* the last of them has VERSION_BACKDATED */
 };
 
 static bool step_to_waypoint(void *arg, const struct version *version)
@@ -111,9 +122,10 @@ static bool step_to_waypoint(void *arg, const struct version *version)
     struct growing *self = arg;
     self->in_history = true;
     if (!version_is_backdated(version)) {
-        self->waypoint.place.number = (version->flags & VERSION_TOMBSTONE) == 0 ? version->version : 0;
+        place_at(&self->waypoint.place, version, self->was_flagged);
         return false;
     }
+    self->was_flagged = (version->flags & VERSION_BACKDATED) != 0;
     if (version->version % WAYPOINT_EVERY != 0)
         return true;
     const uint64_t hash = hash_key(version->version, (struct slice){version->key, version->key_size});
@@ -129,7 +141,7 @@ enum sluice_status current__in_history(struct versions *self, struct slice key, 
     const struct versions_span span = {.version_to = number, .time_to = UINT64_MAX, .descending = true};
     struct growing walk = {.versions = self};
     const enum sluice_status status = versions_history(self, key, &span, step_to_waypoint, &walk);
-    *out = walk.waypoint.place.after_gap ? 0 : walk.waypoint.place.number;
+    *out = walk.waypoint.place.after_gap ? 0 : walk.waypoint.place.number ?: walk.waypoint.place.tombstone;
     if (status != SLUICE_OK || !walk.in_history)
         return status != SLUICE_OK ? status : SLUICE_NOT_FOUND;
     if (*out != 0 && walk.waypoint.number != 0 && !versions_deferred(self))
@@ -147,7 +159,7 @@ enum sluice_status versions_current_is_at(struct versions *self, struct slice ke
         status = number != 0 ? versions_by_version(self, key, number, false, &current) : SLUICE_NOT_FOUND;
     if (status != SLUICE_OK)
         return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
-    *out = current.object_time == time;
+    *out = current.object_time == time && (current.flags & VERSION_TOMBSTONE) == 0;
     version_release(&current);
     return SLUICE_OK;
 }

@@ -114,6 +114,8 @@ static enum weight weigh(const struct version *version)
         return WEIGHT_LIVE;
     if (version->object_time == WITHDRAWAL_TIME)
         return (version->flags & VERSION_TOMBSTONE) != 0 || version_is_withdrawal(version) ? WEIGHT_NONE : WEIGHT_EXTRA;
+    if (version_is_retraction(version) || ((version->flags & VERSION_TOMBSTONE) != 0 && version_is_restated(version)))
+        return WEIGHT_NONE;
     if ((version->flags & VERSION_BACKDATED) != 0)
         return WEIGHT_EXTRA;
     if (!version_may_be_marked(version))
@@ -306,21 +308,5 @@ enum sluice_status counted_first(const struct counted_key *key, uint64_t keep, u
     }
     *out = counts ? MIN(*out, window->first) : *out;
     window->result = (typeof(window->result)){number, time, *out};
-    return SLUICE_OK;
-}
-
-enum sluice_status counted_extra(const struct counted_key *key, uint64_t keep, uint64_t number, uint64_t after,
-                                 uint64_t *out)
-{
-    ASSERT(keep > 0 && keep <= COUNTED_KEEP_MAX);
-    struct window *window = window_of(key, keep);
-    const enum sluice_status status = window != NULL ? slide(window, key, number) : SLUICE_MEMORY;
-    *out = 0;
-    if (status != SLUICE_OK || window->last != number)
-        return status;
-    struct window rest = *window;
-    while (rest.first <= MIN(after, number))
-        drop_first(&rest);
-    *out = number + 1 - rest.first - rest.counted;
     return SLUICE_OK;
 }

@@ -32,11 +32,5 @@ struct counted_key {
 /* The first number that the limit keeps, given the newest version at its cutoff. 1 < keep < number. */
 enum sluice_status counted_first(const struct counted_key *key, uint64_t keep, uint64_t number, uint64_t time,
                                  uint64_t *out) SLUICE_MUST_CHECK;
-/* How many versions after `after`, of those that the limit keeps, do not count. keep <= COUNTED_KEEP_MAX. */
-enum sluice_status counted_extra(const struct counted_key *key, uint64_t keep, uint64_t number, uint64_t after,
-                                 uint64_t *out) SLUICE_MUST_CHECK;
-/* retention.c. The same at the key's latest version, for those after a commit timestamp. 0 for a higher limit. */
-enum sluice_status versions_uncounted(struct versions *self, struct slice key, uint64_t keep, uint64_t since,
-                                      uint64_t *out) SLUICE_MUST_CHECK;
 
 #endif

@@ -21,17 +21,17 @@ static inline bool event_rule_skips(struct event_rule self, uint64_t time)
 
 static inline bool version_is_event(const struct version *version, struct event_rule rule)
 {
-    if ((version->flags & VERSION_TOMBSTONE) != 0 && rule.options->deletes == 0)
+    const bool deletes = (version->flags & VERSION_TOMBSTONE) != 0 || version_is_late_delete(version);
+    if (deletes && rule.options->deletes == 0)
         return false;
-    if ((version_may_be_marked(version) && (version_is_restated(version) || version_is_spare(version))) ||
+    if (version_is_restated(version) || (version_may_be_marked(version) && version_is_spare(version)) ||
         version_is_withdrawal(version) || (event_rule_skips(rule, version->time) && version_is_backdated(version)))
         return false;
     if (rule.options->label[0] == '\0' || version_is_retraction(version))
         return true;
     struct labeled_version scratch;
     const struct version *shown = version_labeled(version, &scratch);
-    return lambda_options_accept(rule.options, (version->flags & VERSION_TOMBSTONE) != 0, shown->content_type,
-                                 shown->content_type_size);
+    return lambda_options_accept(rule.options, deletes, shown->content_type, shown->content_type_size);
 }
 
 #endif

@@ -189,8 +189,7 @@ static void ask_listing(struct archive_writer *self)
     const struct site_list site = {.written_from = held ? plan->site.listed + 1 : 0,
                                    .replaced_by = held ? plan->site.cut : 0,
                                    .tags_from = plan->tags ? 1 : ORDER_WITHOUT_TAGS,
-                                   .carries = true,
-                                   .origins = plan->tags && !held};
+                                   .carries = true};
     sluice__site_list(self->client, &list, site, on_page, self);
 }
 

@@ -348,15 +348,10 @@ static enum sluice_status finish(struct replacer *self)
     return status != SLUICE_OK || self->refusal[0] != '\0' ? status : replacer__sweep(self);
 }
 
-/* A deposed leader's permit began before this phase did. */
 static enum sluice_status settle(struct replacer *self)
 {
-    const uint64_t end = self->outwaits ? clock_monotonic_ns() + REPLACER_OUTWAIT_NS : 0;
     uint64_t time = self->lambda->background.to_ns;
-    enum sluice_status status = await_events(self, self->lambda, &time, &(bool){false});
-    while (status != SLUICE_CLOSED && clock_monotonic_ns() < end)
-        status = replacer__pause(self) == SLUICE_OK ? status : SLUICE_CLOSED;
-    return status;
+    return await_events(self, self->lambda, &time, &(bool){false});
 }
 
 void replacer__run(struct replacer *self)

@@ -11,10 +11,6 @@
 #include "node/lambda/inner.h"
 #include "protocol/lambda/backfill/replace.h"
 
-/* A withdrawal must be ordered within this time after the map group has confirmed the phase. */
-#define REPLACER_PERMIT_NS  (5 * NS_PER_S)
-#define REPLACER_OUTWAIT_NS (REPLACER_PERMIT_NS + NS_PER_S) /* with room for the skew of clocks */
-
 struct replacer {
     struct inner *inner;
     atomic_bool stop;        /* the phase has ended, the map's lambdas have changed, or another node leads */
@@ -23,8 +19,6 @@ struct replacer {
     const struct map_lambda *lambda;
     struct replace_ranges ranges;
     uint64_t client, sequence; /* the identity of its last retraction */
-    uint64_t permit_end_ns;    /* monotonic */
-    bool outwaits;             /* an earlier leader may still have a permit */
     char refusal[sizeof(((struct map_replace *)0)->refusal)];
     char detail[256]; /* of the last response */
 };
@@ -39,16 +33,12 @@ enum sluice_status replacer__history(struct replacer *self, struct sluice_histor
                                      void *arg);
 /* GONE: a version below the prefix that was committed since then is missing. */
 enum sluice_status replacer__probe(struct replacer *self, struct slice prefix, uint64_t from_ns);
-/* Of the key's current value. DELETED also gives the time. */
-enum sluice_status replacer__event_time(struct replacer *self, const char *key, uint64_t *out);
 enum sluice_status replacer__writer(struct replacer *self, const char *key, uint64_t version,
                                     struct version_writer *out);
-enum sluice_status replacer__withdraw(struct replacer *self, const char *key, struct withdrawn_range range);
 struct stale {
     uint64_t event_time, time;
     struct run_origin origin; /* all zero: unknown */
 };
-/* CLOSED also if the key has been deleted meanwhile: the phase begins again. */
 enum sluice_status replacer__retract(struct replacer *self, const char *key, const struct stale *results, size_t count);
 enum sluice_status replacer__progress(struct replacer *self, const char *name, struct pipeline_progress *out);
 /* The event time up to which the key's pool is final, or at least whether that has reached `wanted`. */

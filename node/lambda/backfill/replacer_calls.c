@@ -166,23 +166,6 @@ enum sluice_status replacer__probe(struct replacer *self, struct slice prefix, u
     return run(self, (struct call){.start = start_range, .request = &request});
 }
 
-static void start_get(struct sluice_client *client, struct call *self)
-{
-    sluice_get(client, self->request, answered, self);
-}
-
-static bool take_event_time(void *arg, const struct sluice_object *object)
-{
-    *(uint64_t *)arg = object->object_time_ns;
-    return false;
-}
-
-enum sluice_status replacer__event_time(struct replacer *self, const char *key, uint64_t *out)
-{
-    struct sluice_get request = {.call = options, .key = key, .key_size = strlen(key), .head = true};
-    return run(self, (struct call){.start = start_get, .request = &request, .visit = take_event_time, .arg = out});
-}
-
 static void start_writer(struct sluice_client *client, struct call *self)
 {
     sluice__version_writer(client, &options, self->name, self->number, self->request, answered, self);
@@ -194,25 +177,6 @@ enum sluice_status replacer__writer(struct replacer *self, const char *key, uint
     return run(self, (struct call){.start = start_writer, .request = out, .name = key, .number = version});
 }
 
-static void start_withdraw(struct sluice_client *client, struct call *self)
-{
-    ASSERT(self->replacer->permit_end_ns != 0); /* the map group has confirmed the phase */
-    sluice__withdraw_until(client, self->request, self->replacer->permit_end_ns, answered, self);
-}
-
-/* OK or CLOSED. Only the map group knows for sure that no other leader has ended the phase. */
-static enum sluice_status renew_permit(struct replacer *self)
-{
-    const uint64_t now = clock_monotonic_ns();
-    if (now + REPLACER_PERMIT_NS / 2 < self->permit_end_ns)
-        return SLUICE_OK;
-    json_auto_t *step = json_pack("{s:b}", "confirms", true);
-    if (replacer__step(self, step) != SLUICE_OK)
-        return SLUICE_CLOSED;
-    self->permit_end_ns = now + REPLACER_PERMIT_NS;
-    return SLUICE_OK;
-}
-
 static enum sluice_status await_space(struct replacer *self, const char *key, enum sluice_status status)
 {
     if (status == SLUICE_STORAGE_FULL && !atomic_exchange(&self->lacks_space, true))
@@ -220,26 +184,6 @@ static enum sluice_status await_space(struct replacer *self, const char *key, en
                  self->detail);
     for (unsigned i = 0; i < FULL_PAUSES && status == SLUICE_STORAGE_FULL; i++)
         status = replacer__pause(self) == SLUICE_OK ? status : SLUICE_CLOSED;
-    return status;
-}
-
-enum sluice_status replacer__withdraw(struct replacer *self, const char *key, struct withdrawn_range range)
-{
-    struct sluice_withdraw request = {.size = sizeof(request),
-                                      .call = options,
-                                      .key = key,
-                                      .key_size = strlen(key),
-                                      .time_from_ns = range.from,
-                                      .time_to_ns = range.to,
-                                      .backfill = true};
-    enum sluice_status status;
-    do {
-        status = renew_permit(self);
-        if (status == SLUICE_OK)
-            status = run(self, (struct call){.start = start_withdraw, .request = &request, .once = true});
-        status = await_space(self, key, status);
-    } while (status != SLUICE_CLOSED && is_temporary(status));
-    atomic_store(&self->lacks_space, false);
     return status;
 }
 
@@ -328,7 +272,7 @@ enum sluice_status replacer__retract(struct replacer *self, const char *key, con
     }
     atomic_store(&self->lacks_space, false);
     free(round);
-    return status == SLUICE_CONDITION_FAILED ? SLUICE_CLOSED : status;
+    return status == SLUICE_CONDITION_FAILED ? SLUICE_OK : status; /* the key is gone altogether */
 }
 
 static void start_progress(struct sluice_client *client, struct call *self)

@@ -1,12 +1,10 @@
 /* Finds the results that a replacing backfill has not revised, and takes them back. For each key among the outputs:
  *
- * 1. List the readings that may be such results, and those near them.
+ * 1. List the readings that may be such results.
  * 2. Ask who has written each, and for which origin.
- * 3. Retract them. A deleted key takes no retraction, and under a count limit they would push out other versions. There
- *    it joins the results that no other reading separates into one withdrawal.
+ * 3. Retract them. A retraction names its target, so that of a deposed leader takes back no new result.
  *
- * Invariant: no withdrawal covers the event time of a listed reading that is kept. A run that has failed has computed
- * nothing in its earlier result's place, so that result is kept. */
+ * Invariant: a run that has failed has computed nothing in its earlier result's place, so that result is kept. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,9 +14,6 @@
 #include "protocol/event_time/backdated.h"
 #include "protocol/lambda/parked.h"
 #include "protocol/lambda/parked_retry.h"
-#include "protocol/map/shared_pools.h"
-
-#define SPARE_VERSIONS 8U /* that withdrawals and restatements may add to a key */
 
 struct reading {
     uint64_t event_time, time, version;
@@ -40,8 +35,7 @@ struct survey {
     bool after_run;
     const struct failures *failures;
     struct bytes readings;
-    uint64_t uncounted; /* versions that take the extra room of a count limit */
-    bool is_own;        /* the lambda has provably written the key */
+    bool is_own; /* the lambda has provably written the key */
     enum sluice_status status;
 };
 
@@ -101,7 +95,6 @@ static bool add_reading(void *arg, const struct sluice_object *object)
                                     .is_copy = has_label(object, RESTATED_LABEL) || has_label(object, REINSTATED_LABEL),
                                     .is_restored = object->restored,
                                     .is_delete = object->deleted};
-    self->uncounted += has_label(object, BACKDATED_LABEL) || has_label(object, REPLACES_LABEL);
     if (object->time_ns + BACKDATED_LIVE_NS < self->replacer->ranges.results.from)
         return false;
     if (!has_label(object, SUPERSEDED_LABEL) && object->object_time_ns != WITHDRAWAL_TIME)
@@ -193,52 +186,13 @@ static enum sluice_status check_owner(const struct survey *self)
 
 /* --- Taking them back --- */
 
-static uint64_t count_limit(const struct survey *self)
-{
-    const struct map_pool *pool = map_pool_of(self->replacer->map, self->key, strlen(self->key));
-    return pool != NULL ? map_key_limits(pool, self->key, strlen(self->key)).count : 0;
-}
-
-/* An old event's result finds no place below a deletion, or in a history that is full. */
-static enum sluice_status check_room(const struct survey *self, uint64_t stale, bool is_deleted)
-{
-    struct replacer *replacer = self->replacer;
-    const uint64_t limit = count_limit(self);
-    const bool is_full = limit > 1 && stale + 2 * self->uncounted + SPARE_VERSIONS > limit;
-    if (replacer->ranges.origins.to == REPLACE_NO_END || (!is_deleted && !is_full))
-        return SLUICE_OK;
-    return replacer__refuse(replacer, "%.200s %s, so its later results must be replaced too; leave out --to", self->key,
-                            is_deleted ? "is deleted" : "has too little room under its count limit");
-}
-
 static int by_event_time(const void *left, const void *right)
 {
     const struct reading *a = left, *b = right;
     return (a->event_time > b->event_time) - (a->event_time < b->event_time);
 }
 
-/* The readings are sorted. A withdrawal takes all of an event time, so one that is kept protects the others. */
-static enum sluice_status withdraw_stale(const struct survey *self, const struct reading *all, size_t count)
-{
-    struct withdrawn_range run = {0};
-    enum sluice_status status = SLUICE_OK;
-    for (size_t i = 0; i < count && status == SLUICE_OK;) {
-        const uint64_t time = all[i].event_time;
-        bool is_stale = true;
-        for (; i < count && all[i].event_time == time; i++)
-            is_stale &= all[i].kind != KEPT;
-        if (is_stale)
-            run = (struct withdrawn_range){run.from != 0 ? run.from : time, time};
-        if (run.from == 0 || (is_stale && i < count))
-            continue;
-        status = replacer__withdraw(self->replacer, self->key, run);
-        run.from = 0;
-    }
-    return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
-}
-
-/* The readings are sorted. A copy goes with its original, and stands for that only if it is alone. A delete stays,
- * because the new run could not store its own below the key's value. */
+/* The readings are sorted. A copy goes with its original, and stands for that only if it is alone. */
 static enum sluice_status retract_stale(const struct survey *self, const struct reading *all, size_t count)
 {
     struct bytes stale = {0};
@@ -246,7 +200,7 @@ static enum sluice_status retract_stale(const struct survey *self, const struct 
     for (size_t i = 0; i < count && status == SLUICE_OK; i++) {
         const bool is_alone = (i == 0 || all[i - 1].event_time != all[i].event_time) &&
                               (i + 1 == count || all[i + 1].event_time != all[i].event_time);
-        if (all[i].kind != KEPT && !all[i].is_delete && (!all[i].is_copy || is_alone))
+        if (all[i].kind != KEPT && (!all[i].is_copy || is_alone))
             status = bytes_append(&stale, &(struct stale){all[i].event_time, all[i].time, all[i].origin},
                                   sizeof(struct stale));
     }
@@ -263,7 +217,7 @@ static enum sluice_status survey_key(struct survey *self)
     enum sluice_status status = replacer__history(self->replacer, request, add_reading, self);
     struct reading *all = (struct reading *)(void *)self->readings.data;
     const size_t count = self->readings.size / sizeof(*all);
-    uint64_t stale = 0, unknown = 0, current = 0;
+    uint64_t stale = 0, unknown = 0;
     status = status == SLUICE_OK ? self->status : status;
     for (size_t i = 0; i < count && status == SLUICE_OK; i++) {
         status = classify(self, &all[i], i == 0);
@@ -272,16 +226,10 @@ static enum sluice_status survey_key(struct survey *self)
     }
     if (status == SLUICE_OK && unknown > 0)
         status = check_owner(self);
-    if (status != SLUICE_OK || stale == 0)
+    if (status != SLUICE_OK || stale == 0 || !self->after_run)
         return status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
-    status = replacer__event_time(self->replacer, self->key, &current);
-    const bool is_deleted = status == SLUICE_DELETED;
-    if (status != SLUICE_OK && !is_deleted)
-        return status;
-    if (!self->after_run)
-        return check_room(self, stale, is_deleted && current != WITHDRAWAL_TIME);
     qsort(all, count, sizeof(*all), by_event_time);
-    status = (is_deleted || count_limit(self) != 0 ? withdraw_stale : retract_stale)(self, all, count);
+    status = retract_stale(self, all, count);
     return status == SLUICE_OK || status == SLUICE_CLOSED || status == SLUICE_MEMORY
                ? status
                : replacer__refuse(self->replacer, "%.120s keeps earlier results: %.200s", self->key,

@@ -25,9 +25,8 @@ struct thread {
 struct replacers {
     struct inner *inner;
     struct thread *threads;
-    uint64_t map_epoch;    /* that the threads follow; 0: none */
-    uint64_t due_ns;       /* when to look again although the map is the same; 0: never */
-    uint64_t doubt_end_ns; /* until then, an earlier leader may have a permit; UINT64_MAX: it may still get one */
+    uint64_t map_epoch; /* that the threads follow; 0: none */
+    uint64_t due_ns;    /* when to look again although the map is the same; 0: never */
 };
 
 enum sluice_status replacers_create(struct inner *inner, struct replacers **out)
@@ -105,7 +104,6 @@ static bool start(struct replacers *self, const struct map *map, const struct ma
     if (thread == NULL)
         return false;
     thread->replacer.inner = self->inner;
-    thread->replacer.outwaits = clock_monotonic_ns() < self->doubt_end_ns;
     thread->replacer.client = random_os() | 1;
     thread->stamp = stamp;
     thread->map_text = map_format(map);
@@ -128,29 +126,13 @@ static bool has_thread(const struct replacers *self, const char *name)
     return false;
 }
 
-/* An earlier leader gets permits for as long as a phase lasts that it may have begun. */
-static void follow_doubt(struct replacers *self, const struct map *map)
-{
-    bool is_known = false, is_pending = false;
-    for (size_t i = 0; i < map->lambda_count; i++) {
-        is_known |= map->lambdas[i].background.replace.phase != REPLACE_NONE;
-        is_pending |= has_pending(&map->lambdas[i]);
-    }
-    if (self->map_epoch == 0)
-        self->doubt_end_ns = is_known || is_pending ? UINT64_MAX : 0;
-    if (self->doubt_end_ns == UINT64_MAX && !is_pending)
-        self->doubt_end_ns = clock_monotonic_ns() + REPLACER_OUTWAIT_NS;
-}
-
-/* A lambda's next thread starts only when the last one has ended, so that no withdrawal overtakes a run. */
+/* A lambda's next thread starts only when the last one has ended, so that no retraction overtakes a run. */
 void replacers_round(struct replacers *self, const struct map *map)
 {
     const uint64_t epoch = map != NULL ? map->epoch : 0;
     if (epoch == self->map_epoch && (self->due_ns == 0 || clock_monotonic_ns() < self->due_ns))
         return;
     bool is_busy = false;
-    if (map != NULL)
-        follow_doubt(self, map);
     for (struct thread **link = &self->threads; *link != NULL;) {
         struct thread *each = *link;
         if (epoch != self->map_epoch && (map == NULL || stamp_of(map, map_lambda_find(map, each->name)) != each->stamp))

@@ -55,7 +55,5 @@ size_t replace_depth(const struct map *map, const struct map_lambda *lambda);
 /* Does a replacing backfill run the lambda's event of this event time and commit timestamp? One that has not begun
  * will read up to a later timestamp. */
 bool replace_covers(const struct map_lambda *lambda, uint64_t event_time, uint64_t time);
-/* The running one that ends at `to_ns`, or with 0 the latest of those whose lambda writes the key. NULL: none. */
-const struct map_background *replace_running_for(const struct map *map, const char *key, size_t size, uint64_t to_ns);
 
 #endif

@@ -218,11 +218,11 @@ static void send_history(struct sluice_client *client, struct call *self)
     sluice_history(client, self->request, answered, self);
 }
 
-void calls_history(const char *key, struct rows *rows)
+void calls_history(const char *key, bool deleted, struct rows *rows)
 {
     char cursor[sizeof((struct call){}.cursor)];
     struct sluice_history request = {.key = key, .key_size = strlen(key), .values = true, .by_object_time = true};
-    struct call call = {.send = send_history, .request = &request, .rows = rows};
+    struct call call = {.send = send_history, .request = &request, .rows = rows, .keeps_deleted = deleted};
     do {
         complete(&call, "a history");
         request.cursor = memcpy(cursor, call.cursor, sizeof(cursor));

@@ -43,6 +43,11 @@ static int write_result(struct sluice_context *run, const struct sluice_lambda_w
     return 0;
 }
 
+static int remove_result(struct sluice_context *, const char *)
+{
+    return 0;
+}
+
 static uint64_t distance(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : b - a;
@@ -79,7 +84,7 @@ static int read_store(struct sluice_context *run, const struct sluice_query *que
 
 static void run_handler(const struct stage *stage, struct sluice_context run, const struct sluice_event *event)
 {
-    static const struct sluice_host host = {.write = write_result, .query = read_store};
+    static const struct sluice_host host = {.write = write_result, .remove = remove_result, .query = read_store};
     ASSERT(stage->handle(&run, event, &(struct stage_code){stage, &host, stage->version}) == 0);
 }
 
@@ -186,6 +191,16 @@ static const struct row *find(const struct rows *rows, const char *key)
     return nullptr;
 }
 
+/* A delete of a key without a value is not stored, so the reference cannot tell which deletes a history has. */
+static bool is_deleted_since(const struct row *result)
+{
+    struct rows history = {};
+    calls_history(result->key, true, &history);
+    const struct row last = history.count > 0 ? history.items[history.count - 1] : *result;
+    rows_free(&history);
+    return last.value == 0 && last.time_ns >= result->time_ns;
+}
+
 static bool currents_agree(const struct stage *stage, const struct rows *expected, const struct rows *currents,
                            char *why, size_t why_size)
 {
@@ -194,6 +209,11 @@ static bool currents_agree(const struct stage *stage, const struct rows *expecte
             return refuse(why, why_size, row, "is current, but no result");
     for (const struct row *row = expected->items; row < expected->items + expected->count; row++) {
         const struct row *current = find(currents, row->key);
+        if (stage->deletes && is_deleted_since(row)) {
+            if (current != nullptr)
+                return refuse(why, why_size, current, "is current, although a delete follows it");
+            continue;
+        }
         if (current == nullptr || (!stage->merges && current->time_ns < row->time_ns))
             return refuse(why, why_size, row, "is newer than the key's current value");
     }
@@ -205,7 +225,7 @@ bool reference_agrees(char *why, size_t why_size)
     uint64_t at_ns = 0;
     struct rows keys = calls_list(&at_ns, true), currents = calls_list(&at_ns, false), store = {};
     for (size_t i = 0; i < keys.count; i++)
-        calls_history(keys.items[i].key, &store);
+        calls_history(keys.items[i].key, false, &store);
     bool agrees = true;
     sim.totals.results = 0;
     for (const struct stage *stage = stages; agrees && stage < stages + STAGE_COUNT; stage++) {

@@ -37,6 +37,7 @@ struct stage {
     const char *joined;         /* the key that a join reads */
     const struct stage *before; /* in a branch of the fan-in; NULL: it gets the origins */
     bool merges;                /* the events of several keys write one key, whose last live result is current */
+    bool deletes;               /* its keys */
     bool is_used, is_in_branch;
     uint64_t size_ns, step_ns; /* of windows */
     uint64_t timeout_ns;       /* of a fan-in */
@@ -51,7 +52,7 @@ struct stage_code {
     int64_t version;
 };
 
-constexpr size_t STAGE_COUNT = 11;
+constexpr size_t STAGE_COUNT = 12;
 constexpr size_t BRANCH_COUNT = 2;
 /* In the order of the pipeline. */
 extern struct stage stages[STAGE_COUNT];
@@ -88,8 +89,8 @@ void calls_withdraw(const char *key, uint64_t from_ns, uint64_t to_ns);
 void calls_upload(const struct stage *stage, const char *backfill);
 /* The current values at a commit timestamp, which is now if `*at_ns` is 0. With `deleted`, all keys. */
 struct rows calls_list(uint64_t *at_ns, bool deleted);
-/* Appends the key's readings in the order of their event times. */
-void calls_history(const char *key, struct rows *rows);
+/* Appends the key's readings in the order of their event times. With `deleted`, deletes have the value 0. */
+void calls_history(const char *key, bool deleted, struct rows *rows);
 /* The status of all lambdas; the caller's. */
 struct json_t *calls_lambdas();
 

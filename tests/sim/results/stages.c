@@ -1,7 +1,8 @@
 /* The lambdas of a run. Each one's configuration names its stage, and the version of its code.
  *
  *     raw/ -> calibrate -> split -> merge        tags/ -> weigh, which joins raw/a or cal/a -> alarm
- *     raw/ -> width and (tint ->) colour -> decide   two stages of windows, each over one of those prefixes */
+ *     raw/ -> width and (tint ->) colour -> decide        raw/ -> latch, which also deletes
+ *     two stages of windows, each over one of those prefixes */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -72,6 +73,16 @@ static int merge(struct sluice_context *context, const struct sluice_event *even
     return put(code, context, value % 3 == 0 ? "high" : "low", value, 0);
 }
 
+/* An alarm is on while its key exists. Its values are not 0, which stands for a delete. */
+static int latch(struct sluice_context *context, const struct sluice_event *event, void *closure)
+{
+    const struct stage_code *code = closure;
+    const int64_t value = value_of(&event->object) + code->version;
+    char key[KEY_BYTES];
+    (void)snprintf(key, sizeof(key), "%s%s", code->stage->output, name_of(&event->object));
+    return value % 2 != 0 ? put(code, context, name_of(&event->object), value, 0) : code->host->remove(context, key);
+}
+
 struct sum {
     int64_t total, count;
 };
@@ -136,7 +147,7 @@ static int decide(struct sluice_context *context, const struct sluice_event *eve
     return put(code, context, name_of(&inputs[0]), 10000 * value_of(&inputs[0]) + second, 0);
 }
 
-enum { CALIBRATE, SPLIT, MERGE, WEIGH, ALARM, WIDTH, TINT, COLOUR, DECIDE, TOTAL, SUM };
+enum { CALIBRATE, SPLIT, MERGE, WEIGH, ALARM, WIDTH, TINT, COLOUR, DECIDE, LATCH, TOTAL, SUM };
 
 struct stage stages[STAGE_COUNT] = {
     [CALIBRATE] = {"calibrate", STAGE_EVENTS, calibrate, "raw/", "cal/"},
@@ -147,7 +158,8 @@ struct stage stages[STAGE_COUNT] = {
     [WIDTH] = {"width", STAGE_EVENTS, width, "raw/", "widths/", .is_in_branch = true},
     [TINT] = {"tint", STAGE_EVENTS, calibrate, "raw/", "tints/", .is_in_branch = true},
     [COLOUR] = {"colour", STAGE_EVENTS, calibrate, "raw/", "colours/", .is_in_branch = true},
-    [DECIDE] = {"decide", STAGE_FAN_IN, decide, "raw/", "verdicts/", .merges = true},
+    [DECIDE] = {"decide", STAGE_FAN_IN, decide, "raw/", "verdicts/"},
+    [LATCH] = {"latch", STAGE_EVENTS, latch, "raw/", "latches/", .deletes = true},
     [TOTAL] = {"total", STAGE_WINDOWS, total, nullptr, "totals/"},
     [SUM] = {"sum", STAGE_WINDOWS, total, nullptr, "sums/"},
 };
@@ -201,6 +213,7 @@ void stages_draw()
     stages[WEIGH].joined = stages[CALIBRATE].is_used && !one_in(3) ? "cal/a" : "raw/a";
     stages[WEIGH].query = SLUICE_QUERY_AT + (uint32_t)draw_below(3);
     stages[ALARM].is_used = stages[WEIGH].is_used && one_in(2);
+    stages[LATCH].is_used = one_in(3);
     draw_fan_in();
     draw_window(&stages[TOTAL]);
     draw_window(&stages[SUM]);

@@ -146,8 +146,9 @@ __attribute__((noinline)) static enum sluice_status append_result(const struct h
 static bool is_silent(const struct host__reader *reader, const struct version *version)
 {
     const bool follows = (reader->flags & WIRE_FLAG_FOLLOWS) != 0;
-    return (version_may_be_marked(version) && (version_is_restated(version) || version_is_spare(version))) ||
-           (!follows && !reader->is_feed && (version_is_withdrawal(version) || version_is_retraction(version)));
+    return version_is_restated(version) || (version_may_be_marked(version) && version_is_spare(version)) ||
+           (!follows && !reader->is_feed &&
+            (version_is_withdrawal(version) || version_is_retraction(version) || version_is_late_delete(version)));
 }
 
 /* See WIRE_FLAG_FOLLOWS. */

@@ -95,13 +95,13 @@ def test_old_results_go_below_a_live_one_in_every_stage(cluster, tmp_path):
     put(cluster, "a/gone", b"delete")
     wait_for_result(cluster, "out/a/gone", None)
     install(cluster, tmp_path, "a", edition=2)
-    assert finish(cluster, "a")["refused"] == 5
+    assert finish(cluster, "a")["refused"] == 3
     cluster.wait_for(lambda: len(history(cluster, "copy/out/a/chain/k")) == 3, PATIENCE_S, "the second stage lags")
     for key in "out/a/chain/k", "second/a/chain/k", "copy/out/a/chain/k", "out/a/memory/k":
         assert (current(cluster, key), events(cluster, key)) == ({"of": 3, "by": 1}, [3, 1, 2])
     assert json.loads(sluice.Client(cluster.url).get("out/a/chain/k", event_time=int(times["chain/k"][0])).value) == {"of": 1, "by": 2}
     assert (current(cluster, "out/a/mixed")["of"], events(cluster, "out/a/mixed")) == (4, [4, 3])
-    assert (current(cluster, "out/a/few/k")["of"], events(cluster, "out/a/few/k")) == (5, [5, 1, 2])
+    assert (current(cluster, "out/a/few/k")["of"], events(cluster, "out/a/few/k")) == (5, [5, 1, 2, 3])
     assert current(cluster, "out/a/gone") == {}
     assert current(cluster, "out/a/quiet") == {"of": 2, "by": 2}
 
@@ -118,7 +118,8 @@ def test_a_live_delete_keeps_old_results_out_of_a_key_without_a_value(cluster, t
     install(cluster, tmp_path, "e")
     finish(cluster, "e")
     assert current(cluster, "out/e/new") == current(cluster, "out/e/deleted") == {}
-    assert [put(cluster, key, b"{}")["version"] for key in ("out/e/new", "out/e/deleted")] == [2, 4]
+    for key in "out/e/new", "out/e/deleted":
+        assert [each.deleted for each in history(cluster, key)][-2:] == [True, False]
 
 
 @pytest.mark.long_variants("set", "apply")

@@ -125,11 +125,11 @@ def test_rows_of_new_keys_leave_a_shared_result_current(cluster: Cluster, client
     name = f"first-{backfill}".lower()
     rows = [(f"{name}/in/{key}", n, PAST + n) for key, first in (("a", 0), ("b", 1)) for n in range(first, 200 - 100 * first, 2)]
     if not backfill:
-        install(cluster, tmp_path, name, "--deterministic", key=f"{name}/out/all")
+        install(cluster, tmp_path, name, key=f"{name}/out/all")
     client.put_many(rows[:100])
     client.put_many(rows[100:])
     if backfill:
-        install(cluster, tmp_path, name, "--deterministic", "--from", "0", key=f"{name}/out/all")
+        install(cluster, tmp_path, name, "--from", "0", key=f"{name}/out/all")
     wait_idle(cluster, name, 2 * len(rows))
     for stage in "out", "copy":
         current = [value for value, is_current in in_commit_order(client, f"{name}/{stage}/all") if is_current]
@@ -157,6 +157,9 @@ def test_a_running_total_counts_the_rows_of_new_keys(cluster: Cluster, client: s
         client.put_many([(f"{name}/in/{key}", count, PAST - count)])
         wait_idle(cluster, name, count)
     assert client.get(f"{name}/total").decode() == 6
+    client.put(f"{name}/in/a", 10, event_time=PAST - HOUR)
+    wait_idle(cluster, name, 4)
+    assert client.get(f"{name}/total").decode() == 16
 
 
 @pytest.mark.long

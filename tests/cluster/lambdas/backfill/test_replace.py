@@ -239,11 +239,14 @@ def test_a_join_is_replaced_within_a_short_retention(site: Site) -> None:
 
 
 @pytest.mark.deep
-def test_it_is_refused_for_a_deleted_key(site: Site) -> None:
-    pipeline(site, {0: 100}, {1: 1})
-    site.client.delete(f"{site.name}/weights/scale")
-    refused = site.set("calibrate", "--from", "0", "--to", f"{PAST + SECOND}", "--replace", code=1).stderr
-    assert "is deleted" in refused
+def test_it_replaces_the_history_of_a_key_that_a_client_has_deleted_since(site: Site) -> None:
+    detector(site, {1: 1, 2: 2})
+    site.client.delete(f"{site.name}/people/gate")
+    site.set("detect", "--from", "0", "--to", f"{PAST + SECOND}", "--replace", factor=10)
+    assert site.read("people/gate") == [(1, 10), (2, 2)]
+    assert site.cluster.http().get(f"{site.name}/people/gate").status == 404
+    site.set("detect", "--from", "0", factor=100)
+    assert site.client.get(f"{site.name}/people/gate").decode() == 200
 
 
 @pytest.mark.long
@@ -420,24 +423,6 @@ def test_a_later_stage_does_not_run_the_events_that_it_has_skipped_after_a_resta
         for stage in "detect", "pair", "total":
             wait_status(cluster, f"again-{stage}", lambda now: now["backfill"]["finished"] and now["state"] == "active" and now["queued"] == 0)
         site.check(raw, {n: 3 * n for n in frames})
-
-
-@pytest.mark.long
-def test_a_new_leader_runs_nothing_until_the_withdrawals_of_the_last_have_expired(tmp_path: Path) -> None:
-    with Cluster(nodes=1) as cluster:
-        site = Site(cluster, tmp_path, "fence")
-        detector(site, {1: 1, 2: 2})
-        cluster.cli("lambda", "disable", "fence-detect")
-        site.set("detect", "--from", "0", "--replace", "--no-wait")
-        cluster.nodes[1].kill()
-        cluster.nodes[1].start()
-        cluster.cli("lambda", "enable", "fence-detect")
-        wait_status(cluster, "fence-detect", lambda now: now["backfill"]["finished"])
-        versions = sorted(site.client.history("fence/people/gate"), key=lambda each: each.version)
-        withdrawal = next(each for each in versions if "sluice/withdraws" in each.labels)
-        result = next(each for each in versions if each.version > withdrawal.version and each.object_time_ns == PAST + SECOND)
-        assert result.time_ns - withdrawal.time_ns > 5 * SECOND
-        assert site.read("people/gate") == [(1, 1), (2, 2)]
 
 
 @pytest.mark.long

@@ -234,4 +234,4 @@ graphs:
         assert [*threads.map(call, frames)] == [[[text.upper() for text in each], []] for each in frames]
         assert failing.result() == [["A", "C"], ["gate/1"]]
         assert silent.exception().reason == "no_result"
-        assert store.head("answers/gate").version == len(frames) + 2
+        assert len([*store.history("answers/gate")]) == len(frames) + 2

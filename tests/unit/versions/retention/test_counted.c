@@ -65,15 +65,6 @@ static void expect_first(struct shard *self, struct twin *twin, bool sweeps)
         cr_assert_eq(versions_here(twin->versions, slice_of("a"), self->first - 1, 0, &found), SLUICE_NOT_FOUND);
 }
 
-static void expect_uncounted(struct shard *self, uint64_t since)
-{
-    uint64_t expected = 0, found = 0;
-    for (uint64_t number = since + 1; number <= self->latest; number++)
-        expected += !self->live[number];
-    cr_assert_eq(versions_uncounted(self->replicas[0].versions, slice_of("a"), 17, since, &found), SLUICE_OK);
-    cr_assert_eq(found, expected);
-}
-
 Test(counted, a_limit_keeps_as_many_live_versions_within_twice_as_many_in_all, .timeout = 120)
 {
     static struct shard shard;
@@ -83,7 +74,6 @@ Test(counted, a_limit_keeps_as_many_live_versions_within_twice_as_many_in_all, .
         twin_open(&shard.replicas[i], i % 2 == 0 ? TWIN_MEMORY : TWIN_EVICTED);
     for (uint64_t step = 1, run = 0; step <= STEPS; step++) {
         append(&shard, run == 0);
-        expect_uncounted(&shard, step - MIN(step, step % 17));
         run = run > 0 ? run - 1 : step > 40 && random_below(&random, 12) == 0 ? random_below(&random, 25) : 0;
         if (!shard.live[step] || random_below(&random, 6) != 0)
             continue;
