@@ -33,8 +33,8 @@ bool joined__is_notice(const struct lambda__event *event)
 uint64_t joined__again_at(const struct lambda__event *event)
 {
     const struct lambda *lambda = event->lambda;
-    if (event->replays)
-        return event->time;
+    if (event->replays) /* an earlier leader may have run a later request, whose result must stay */
+        return MAX(event->time, event->item.feed->inherited);
     if (event->timer || run_origin_marks(&event->origin) == 0)
         return 0;
     const struct map_background *backfill = lambda__own_backfill(event);
