@@ -74,7 +74,7 @@ def put_and_wait(client: sluice.Client, key: str, value: int) -> float:
     client.put(f"farm/in/{key}", value, event_time=time.time_ns())
     while True:
         try:
-            if client.get(f"farm/out/{key}").decode() == value:
+            if client.get(f"farm/out/{key}").decode(int) == value:
                 return time.monotonic() - began
         except sluice.NotFound:
             pass
