@@ -28,7 +28,8 @@ factor = config()["factor"]
 
 @on_prefix("in/")
 def scale(event, context):
-    context.put("out/" + event.key, event.decode() * factor, event_time=event.object_time_ns)
+    if factor:
+        context.put("out/" + event.key, event.decode() * factor, event_time=event.object_time_ns)
 """
 
 
@@ -94,13 +95,13 @@ def test_a_replacing_backfill_in_the_middle_of_its_withdrawals_says_what_it_wait
     def readings() -> list[list[int]]:
         return [[each.decode() for each in client.history(f"out/in/{key}", clock="event", values=True)] for key in keys]
 
-    cluster.cli("lambda", "set", "scale", "--config", '{"factor": 10}')
+    cluster.cli("lambda", "set", "scale", "--config", '{"factor": 0}')
     with full(cluster, disk):
         cli = start_cli("lambda", "set", "scale", "--from", "0", "--replace", url=cluster.url, stderr=subprocess.PIPE, text=True)
         told = cli.stderr.readline()
         assert "scale: the backfill waits for space" in told
         assert "waits for space to withdraw" in cluster.nodes[1].log.read_text()
-        assert readings() == [[2], [1, 2]]
+        assert readings() == [[], [1, 2]]
     with cli:
         assert cli.wait(PATIENCE_S) == 0
-    assert readings() == [[10, 20]] * 2
+    assert readings() == [[], []]
