@@ -76,6 +76,7 @@ struct lambda_call {
     /* Reads, if `cut_origin` is not 0: of the versions after `cut_time`, only those of that origin are there. */
     uint64_t cut_time, cut_origin;
     bool cut_needs_tags; /* see query_range.needs_tags */
+    bool cut_is_old;     /* that origin's results may lie below a current value from before `cut_time` */
     bool without_value;  /* get: the metadata is enough */
     bool joins;          /* a read at one event time also sees the results of lambdas that lagged */
     bool partial;        /* with `note_lost`: a read succeeds without what is lost */

@@ -115,6 +115,12 @@ static enum sluice_status apply_cut(const struct reading *from, struct lambda_ob
     return status;
 }
 
+/* Can the origin have a version that a read of the current value does not show? */
+static bool may_hide_own(const struct reading *self)
+{
+    return self->call->cut_is_old && self->cut.time < self->cut.until;
+}
+
 /* Leaves the object in the page, or nothing. */
 static enum sluice_status get(struct reading *self, uint64_t version)
 {
@@ -122,8 +128,10 @@ static enum sluice_status get(struct reading *self, uint64_t version)
         .kind = LAMBDA_READ_GET, .version = version, .to = self->cut.until, .values = !self->call->without_value};
     enum sluice_status status = fetch(self, read);
     struct lambda_object *object = self->page.objects;
-    if (status != SLUICE_OK || self->page.count == 0 || object->time <= self->cut.time || self->cut.until == 0)
+    if (status != SLUICE_OK || self->page.count == 0 || self->cut.until == 0)
         return status; /* without a cut, it is the latest version */
+    if (object->time <= self->cut.time && (version != 0 || !may_hide_own(self)))
+        return status;
     uint64_t seen = 0;
     if (version == 0) {
         status = apply_cut(self, object);
@@ -142,7 +150,8 @@ enum sluice_status lambda_queries__get(void *arg, const struct lambda_call *call
     struct reading self;
     reading_init(&self, arg, call, key, key_size);
     const uint64_t now_ns = clock_monotonic_ns();
-    const bool is_plain = version == 0 && call->at != 0 && !call->without_value && now_ns < call->deadline_ns;
+    const bool is_plain =
+        version == 0 && call->at != 0 && !call->without_value && now_ns < call->deadline_ns && !may_hide_own(&self);
     if (is_plain &&
         recent_gets_find(&self.node->gets, (struct slice){key, key_size}, self.cut.time, self.cut.until, now_ns, out))
         return SLUICE_OK;
@@ -168,7 +177,7 @@ enum sluice_status lambda_queries__snapshot(void *arg, const struct lambda_call 
     for (size_t i = 0; status == SLUICE_OK && self.cut.time < self.cut.until && i < self.page.count; i++) {
         struct lambda_object *object = &self.page.objects[i];
         /* A snapshot does not say when a key was deleted. */
-        if (object->deleted || object->time > self.cut.time)
+        if (object->deleted || object->time > self.cut.time || (object->version != 0 && may_hide_own(&self)))
             status = apply_cut(&self, object);
         if (object->deleted)
             *object = (struct lambda_object){.key = object->key,

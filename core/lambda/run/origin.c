@@ -8,4 +8,5 @@ void lambda__origin_cut(struct lambda_call *call, const struct lambda__event *ev
         return;
     call->cut_time = event->origin.time;
     call->cut_origin = event->origin.id;
+    call->cut_is_old = run_origin_is_old(&event->origin) || event->replays;
 }

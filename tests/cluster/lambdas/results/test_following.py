@@ -306,3 +306,20 @@ def test_a_handlers_own_counter_does_not_mark_its_results_as_outdated(site):
     site.load("in", {1: 1})
     site.cluster.wait_for(lambda: site.status("counts").get("outputs"), 30, "the map does not get the outputs")
     assert site.status("counts")["counters"]["outdated_runs"] == 1 and "results_outdated" not in site.status("counts")
+
+
+def test_a_later_stage_reads_the_side_result_of_its_own_delayed_origin(site):
+    site.install("stages", """
+@on_prefix("SITE/frames")
+def detect(frame, context):
+    context.put("SITE/boxes", frame.decode())
+    context.put("SITE/ready", 0)
+
+@on_prefix("SITE/ready")
+def count(ready, context):
+    context.put("SITE/counts", context.get("SITE/boxes").decode())
+""", "--cut", "origin")
+    site.load("frames", {9: 90})
+    site.expect("counts", {9: 90})
+    site.load("frames", {1: 10})
+    site.expect("counts", {1: 10, 9: 90})
