@@ -479,6 +479,31 @@ def test_an_event_of_a_trigger_pool_has_neither_version_nor_cursor():
         each.put("bell/door", b"ding", if_absent=True)
 
 
+def test_batches_have_the_same_versions_and_events_in_fewer_messages():
+    each = client()
+    start = each.put("batched/a", b"first").time_ns - 1
+    for number in range(120):
+        each.put("batched/a", bytes([number]) * (20_000 if number == 60 else 1000 * (number % 4)))
+
+    def watched(**fields):
+        stream, found = each.store.Watch(pb.WatchRequest(key="batched/a", data=True, **{"from": str(start)}, **fields), timeout=30), []
+        while len(versions(found)) < 121:
+            found.append(next(stream))
+        stream.cancel()
+        return found
+
+    def versions(messages):
+        singles = [one for message in messages for one in message.batch or [message]]
+        return [(one.version, one.data) for one in (getattr(one, "object", one) for one in singles) if one.version]
+
+    for read in (lambda **fields: [*each.store.History(pb.HistoryRequest(key="batched/a", data=True, **fields), timeout=30)],
+                 lambda **fields: [*each.store.Range(pb.RangeRequest(prefix="batched/", data=True, **fields), timeout=30)], watched):
+        alone, together = read(), read(batches=True)
+        assert not any(message.batch for message in alone)
+        assert versions(together) == versions(alone) and len(versions(alone)) == 121
+        assert len(together) < len(alone) and max(message.ByteSize() for message in together) < 100_000
+
+
 def test_a_watcher_that_does_not_read_holds_up_nobody_and_misses_nothing():
     each = client()
     slow = Client(client_address(), [("grpc.http2.lookahead_bytes", 65536), ("grpc.http2.bdp_probe", 0)])
@@ -1015,28 +1040,3 @@ def test_the_gateway_of_all_these_tests_ends_cleanly():
 def client_address():
     client()
     return os.environ.get("SLUICE_GRPC") or f"127.0.0.1:{CLUSTER.grpc_port}"
-
-
-def test_batches_have_the_same_versions_and_events_in_fewer_messages():
-    each = client()
-    start = each.put("batched/a", b"first").time_ns - 1
-    for number in range(120):
-        each.put("batched/a", bytes([number]) * (20_000 if number == 60 else 1000 * (number % 4)))
-
-    def watched(**fields):
-        stream, found = each.store.Watch(pb.WatchRequest(key="batched/a", data=True, **{"from": str(start)}, **fields), timeout=30), []
-        while len(versions(found)) < 121:
-            found.append(next(stream))
-        stream.cancel()
-        return found
-
-    def versions(messages):
-        singles = [one for message in messages for one in message.batch or [message]]
-        return [(one.version, one.data) for one in (getattr(one, "object", one) for one in singles) if one.version]
-
-    for read in (lambda **fields: [*each.store.History(pb.HistoryRequest(key="batched/a", data=True, **fields), timeout=30)],
-                 lambda **fields: [*each.store.Range(pb.RangeRequest(prefix="batched/", data=True, **fields), timeout=30)], watched):
-        alone, together = read(), read(batches=True)
-        assert not any(message.batch for message in alone)
-        assert versions(together) == versions(alone) and len(versions(alone)) == 121
-        assert len(together) < len(alone) and max(message.ByteSize() for message in together) < 100_000
