@@ -83,15 +83,17 @@ uint64_t lambda__result_since(const struct lambda__event *event)
     return event->replays ? event->origin.time : event->time;
 }
 
-/* The windows of a key run in any order, and so do the answers of a fan-in whose inputs come close together. */
+/* The windows of a key run in any order, and so do the answers of a fan-in whose inputs come close together. An
+ * event that wrote nothing under an earlier leader runs again, after later ones. */
 static uint64_t live_precedence(const struct lambda__event *event)
 {
     if (run_origin_is_old(&event->outbox.origin) || builds_on_earlier_runs(event) ||
         atomic_load(&lambda__delivery(event)->level) < RUN_REVISIONS_LEVEL)
         return 0;
-    return event->timer && run_origin_is_window(&event->origin) ? RUN_PUT_BY_TIME
-           : (event->lambda->timed & LAMBDA__FAN_IN) != 0       ? RUN_PUT_RACES
-                                                                : 0;
+    if (event->timer && run_origin_is_window(&event->origin))
+        return RUN_PUT_BY_TIME;
+    const bool is_overtaken = lambda__event_number(event) < event->item.feed->fresh;
+    return is_overtaken || (event->lambda->timed & LAMBDA__FAN_IN) != 0 ? RUN_PUT_RACES : 0;
 }
 
 static void set_origin(struct lambda__event *event)
