@@ -10,6 +10,7 @@
 #include "core/base/clock.h"
 #include "core/base/crc.h"
 #include "protocol/backup/restored_losses.h"
+#include "protocol/lambda/result_origin.h"
 #include "protocol/large.h"
 #include "protocol/wire.h"
 
@@ -305,6 +306,7 @@ static bool take_records(struct backup_chain *self)
     struct backup_view view;
     struct bytes body = {0};
     uint32_t count = 0;
+    bool changed = false;
     for (size_t offset = 0; backup_record_next(file->body.data, file->body.size, &offset, &view);) {
         if (!has_chunks(self, &view))
             return false;
@@ -319,9 +321,12 @@ static bool take_records(struct backup_chain *self)
         }
         if (!continues_key(self, &view))
             return false;
+        if (self->at != 0 && view.labels != NULL)
+            changed |= result_origin_rewind((char *)file->body.data + (view.labels - (const char *)file->body.data),
+                                            view.labels_size, self->at);
         count++;
     }
-    if (count == file->block.count)
+    if (count == file->block.count && !changed)
         return true;
     for (size_t offset = 0; backup_record_next(file->body.data, file->body.size, &offset, &view);)
         if (wanted(self, &view))

@@ -68,14 +68,12 @@ static void restore_deinit(struct job *job)
 /* Writes the version's stored type, and returns its size. */
 static size_t type_of(const struct sluice_version *version, char out[WIRE_STORED_TYPE_BYTES_MAX])
 {
-    const size_t origin = result_origin_label_size(version->labels, version->labels_size);
     const struct stored_type type = {.type = version->content_type,
                                      .type_size = version->content_type_size,
-                                     .labels = origin > 0 ? version->labels + origin : version->labels,
-                                     .labels_size = version->labels_size - origin,
+                                     .labels = version->labels,
+                                     .labels_size = version->labels_size,
                                      .trace = version->trace};
-    stored_type_put(&type, out);
-    return stored_type_size(&type);
+    return result_origin_restore(type, out);
 }
 
 static size_t operation_bytes(const struct sluice_version *version)

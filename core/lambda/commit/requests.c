@@ -1,4 +1,5 @@
 /* Translates a result into the requests of the commit protocol (protocol/lambda/run.h). */
+#include <jansson.h>
 #include <string.h>
 
 #include "core/lambda/commit/commit__.h"
@@ -28,10 +29,14 @@ static uint64_t backfilled_to(const struct lambda__event *event)
 {
     if (event->item.feed->background != 0)
         return event->item.feed->backfill_to;
+    if (!event->replays || (lambda__event_resumed(event) && lambda__event_revises(event)))
+        return 0;
+    if (lambda__event_resumed(event)) { /* a copy of versions has it in the record of a waiting event */
+        json_auto_t *record = json_loadb(event->value, event->value_size, 0, NULL);
+        return (uint64_t)json_integer_value(json_object_get(record, "backfill_to"));
+    }
     const struct map_background *range =
-        event->replays && !lambda__event_resumed(event)
-            ? map_background_at(&event->lambda->background, event->origin.time, event->origin.time)
-            : NULL;
+        map_background_at(&event->lambda->background, event->origin.time, event->origin.time);
     return range != NULL ? range->to_ns : 0;
 }
 

@@ -10,6 +10,7 @@
 #include "protocol/bulk.h"
 #include "protocol/event_time/corrections.h"
 #include "protocol/lambda/backfill/precedence.h"
+#include "protocol/lambda/result_origin.h"
 
 /* A condition builds on the current value. Bulk writes and mirrors have compared their puts with it already. */
 static bool is_plain_put(const struct machine *self, const struct wire_command *command,
@@ -190,6 +191,9 @@ enum sluice_status machine__precedence(const struct machine *self, const struct 
     if (status != SLUICE_OK)
         return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? SLUICE_OK : status;
     const bool is_restated = is_result && version_is_restated(&current);
+    struct result_origin origin;
+    if (is_result && result_origin_read(current.content_type, current.content_type_size, &origin))
+        current.object_time = origin.object_time;
     version_release(&current);
     if (is_result && !has_label) {
         status = find_rival(self, key, is_restated, &current);

@@ -46,10 +46,10 @@ def disable(store, name):
 
 
 def values(store, key):
-    """By version; None where the store lacks one."""
+    """By version, without restated copies; None where the store lacks one."""
     listed = store.client.call("GET", f"/v1/objects?prefix={key}").json["objects"]
     answers = [store.client.call("GET", f"/v1/objects/{key}?version={n + 1}") for each in listed for n in range(int(each["version"]))]
-    return [answer.body.decode() if answer.status == 200 else None for answer in answers]
+    return [answer.body.decode() if answer.status == 200 else None for answer in answers if "sluice/restated" not in str(answer.headers)]
 
 
 def await_value(store, key, value):
