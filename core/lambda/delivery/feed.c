@@ -3,6 +3,7 @@
 #include <utlist.h>
 
 #include "core/lambda/delivery/delivery__.h"
+#include "core/lambda/delivery/join__.h"
 
 /* A new feed must not overtake what the one before it is still running or sending. */
 static bool is_preceded(const struct lambda_feed *feed)
@@ -114,12 +115,19 @@ void lambda__feed_room(struct lambda_feed *feed)
     atomic_store(&feed->refused, false);
 }
 
+/* After a change of the map, a join's other events wait for their inputs again, and could not fill its batch. */
+static bool may_stay_ready(const struct lambda__event *event)
+{
+    const struct lambda *lambda = event->lambda;
+    return lambda_active(lambda) && event->route.node == 0 && (lambda->options.batch <= 1 || !lambda__joins(lambda));
+}
+
 void lambda__feeds_follow(struct lambda__slot *slot)
 {
     for (struct lambda_feed *feed = slot->feeds; feed != NULL; feed = feed->next) {
         lambda__order_follow(feed);
         for (struct lambda__event *event = feed->oldest; event != NULL; event = event->newer) {
-            if ((event->state == LAMBDA__READY && (!lambda_active(event->lambda) || event->route.node != 0)) ||
+            if ((event->state == LAMBDA__READY && !may_stay_ready(event)) ||
                 (event->state == LAMBDA__WAITING && event->wait <= LAMBDA__FOR_BATCH))
                 lambda__event_recall(event);
             lambda__line_touch(event->line);
