@@ -26,10 +26,11 @@ struct wire_run_load {
 };
 
 enum {
-    RUN_TERMS_MOVE = 1,    /* the key lives on the alternative node, and leaves it only for a clear gain */
-    RUN_TERMS_ARRIVES = 2, /* the key's previous run was on another node, or the caller does not know where */
-    RUN_TERMS_SOURCE = 4,  /* the bits from RUN_TERMS_PLACE_SHIFT on are valid */
-    RUN_TERMS_JOIN = 8,    /* `join` is there */
+    RUN_TERMS_MOVE = 1,       /* the key lives on the alternative node, and leaves it only for a clear gain */
+    RUN_TERMS_ARRIVES = 2,    /* the key's previous run was on another node, or the caller does not know where */
+    RUN_TERMS_SOURCE = 4,     /* the bits from RUN_TERMS_PLACE_SHIFT on are valid */
+    RUN_TERMS_JOIN = 8,       /* `join` is there */
+    RUN_TERMS_OVERTAKEN = 16, /* an earlier leader has committed the run of a later event */
 };
 /* The place of the event's background backfill, counted from 1 at the end of the version's list. 0: it is in none. */
 #define RUN_TERMS_PLACE_SHIFT 8U

@@ -97,8 +97,7 @@ static uint64_t live_precedence(const struct lambda__event *event)
         return 0;
     if (event->timer && run_origin_is_window(&event->origin))
         return RUN_PUT_BY_TIME;
-    const bool is_overtaken = lambda__event_number(event) < event->item.feed->fresh;
-    return is_overtaken || (event->lambda->timed & LAMBDA__FAN_IN) != 0 ? RUN_PUT_RACES : 0;
+    return event->overtaken || (event->lambda->timed & LAMBDA__FAN_IN) != 0 ? RUN_PUT_RACES : 0;
 }
 
 static void set_origin(struct lambda__event *event)

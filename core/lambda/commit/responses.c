@@ -72,6 +72,7 @@ static void looked(struct lambda__event *event, const struct run_request *reques
         status = adopt(event, &commit);
     } else if (status == SLUICE_OK) {
         event->gates = LAMBDA__LOOKED;
+        event->overtaken = lambda__event_number(event) < feed->fresh;
         event->route.stays |= event->replays; /* see joined__again_at */
         lambda__event_recall(event);
     }

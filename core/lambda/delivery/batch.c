@@ -47,8 +47,8 @@ static bool may_join(const struct lambda__event *event, const struct lambda *lam
     return lambda->results != LAMBDA__UNNAMED && feed->order == LAMBDA__BY_SHARD &&
            feed->next_order == LAMBDA__BY_SHARD && !atomic_load(&feed->deferred.used) && event->lambda == lambda &&
            event->park_reason == NULL && !event->lost && lambda__event_number(event) > feed->alone &&
-           !lambda__event_internal(event) && !lambda__event_inherited(event) && !lambda__chain_long(event) &&
-           (!needs_own_origin || forms_wide(lambda)) && !lambda__join_pending(event) &&
+           !lambda__event_internal(event) && !lambda__event_inherited(event) && !event->overtaken &&
+           !lambda__chain_long(event) && (!needs_own_origin || forms_wide(lambda)) && !lambda__join_pending(event) &&
            !lambda__event_is_input(event) && !lambda__event_revises(event) &&
            large_find(lambda__event_content_type(event), event->content_type_size) == NULL;
 }

@@ -181,6 +181,7 @@ struct lambda__event {
     bool withdraws;  /* that record names withdrawn readings, whose results the run takes back */
     bool automatic;  /* a node has asked for that, and not a user: it gets one attempt */
     bool timer;      /* a timer has fired: the key is the timer's, the version and the value are its record's */
+    bool overtaken;  /* an earlier leader has committed the run of a later event, but none of this one */
     bool reread;     /* it was deferred */
     bool pooled;     /* its memory goes back to the reactor, see memory.c */
 

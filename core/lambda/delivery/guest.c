@@ -43,6 +43,7 @@ void lambda__guest_enter(struct lambda__guest *self)
         return;
     }
     event->route.moved = (self->terms.flags & RUN_TERMS_ARRIVES) != 0;
+    event->overtaken = (self->terms.flags & RUN_TERMS_OVERTAKEN) != 0;
     DL_APPEND(delivery->guests, self);
     self->feed.order = self->feed.next_order = LAMBDA__FREE;
     atomic_store(&self->feed.queued_events, 1);

@@ -198,6 +198,7 @@ struct wire_run_terms lambda__route_terms(const struct lambda__event *event)
     const struct balance_event described = describe(event);
     struct wire_run_terms terms = balance_terms(lambda__balance(event), &described, event->route.node, now_of(event));
     terms.flags |= (event->route.moved ? RUN_TERMS_ARRIVES : 0) | lambda__backfill_terms(event);
+    terms.flags |= event->overtaken ? RUN_TERMS_OVERTAKEN : 0;
     return terms;
 }
 

@@ -45,7 +45,8 @@ static enum revision_kind kind_of(const struct sluice_context *context, const st
         return has_label(view, REINSTATED_LABEL)                        ? REVISION_REINSTATED
                : labels_target(view->labels, strlen(view->labels)) != 0 ? REVISION_REVISED
                                                                         : REVISION_CORRECTION;
-    const bool is_again = (marks & RUN_ORIGIN_RECOMPUTES) != 0 || joined__again_at(event) != 0;
+    const bool is_again =
+        (marks & RUN_ORIGIN_RECOMPUTES) != 0 || joined__again_at(event) != 0 || (event->overtaken && !is_fan_in);
     return is_again && !lambda__event_resumed(event) ? REVISION_AGAIN : REVISION_NONE;
 }
 
@@ -176,6 +177,11 @@ bool revision__called(struct revision *self, struct sluice_context *context, con
 static bool is_trigger(const struct lambda__effect *effect)
 {
     return effect->trigger;
+}
+
+static bool is_stored(const struct lambda__effect *effect)
+{
+    return !effect->trigger;
 }
 
 static bool is_any(const struct lambda__effect *effect)
@@ -422,6 +428,12 @@ bool revision__finish(struct revision *self)
             leave_outdated(context);
             return true;
         }
+    }
+    /* What has superseded the event may have run already, and would not take these results back. */
+    if (context->run->event->overtaken && self->earlier.is_superseded && !self->skips &&
+        !accumulates(&context->outbox)) {
+        drop_writes(&context->outbox, is_stored);
+        return true;
     }
     const enum sluice_status status = context->batch != nullptr ? match_batch(self, context->batch) : revise(self);
     drop_writes(&context->outbox, is_overruled);

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "core/lambda/results/earlier__.h"
+#include "core/lambda/results/joined__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/upstream__.h"
 #include "protocol/event_time/backdated.h"
@@ -183,7 +184,7 @@ static uint64_t backfill_known(const struct sluice_context *context, const struc
     const struct lambda *lambda = context->lambda;
     const uint64_t time = context->event->object.time_ns;
     if ((run_origin_marks(origin) & RUN_ORIGIN_RECOMPUTES) != 0)
-        return MAX(clock_realtime_ns(), time);
+        return MAX(MAX(clock_realtime_ns(), time), joined__again_at(context->run->event));
     const bool is_old = lambda->from_ns != 0 && time >= lambda->from_ns && time <= lambda->registered_ns;
     return is_old ? lambda->registered_ns : 0;
 }

@@ -46,15 +46,15 @@ static bool is_untimed(const struct version *version)
     return version->object_time == version->time;
 }
 
-static bool yields_to_untimed(const struct wire_run *run, uint64_t time, const struct version *current)
+static bool yields_to_untimed(const struct wire_run *run, uint64_t time, bool revises, const struct version *current)
 {
     if (is_deleted(current)) /* only a backfill rebuilds what was revised there */
-        return (run->flags & WIRE_RUN_REVISES) != 0;
+        return revises;
     return current->time > run->origin.time || backdates_put(time, current->object_time, current->time);
 }
 
 /* Must a run's write leave the current value in place? */
-static bool yields(const struct wire_command *command, const struct wire_operation *write,
+static bool yields(const struct wire_command *command, const struct wire_operation *write, bool revises,
                    const struct version *current)
 {
     const struct wire_run *run = wire_run_of(command);
@@ -66,11 +66,10 @@ static bool yields(const struct wire_command *command, const struct wire_operati
     if (!is_whole(write))
         return current->object_time > since;
     if (time == current->object_time) /* a parked event runs after the later ones of its event time */
-        return marks == RUN_ORIGIN_BACKGROUND && since == run->origin.time && has_overtaken &&
-               (run->flags & WIRE_RUN_REVISES) == 0;
+        return marks == RUN_ORIGIN_BACKGROUND && since == run->origin.time && has_overtaken && !revises;
     if (is_untimed(current))
-        return current->time > since && yields_to_untimed(run, time, current);
-    if ((run->flags & WIRE_RUN_REVISES) != 0)
+        return current->time > since && yields_to_untimed(run, time, revises, current);
+    if (revises)
         return true;
     if (time > current->object_time)
         return false;
@@ -148,12 +147,20 @@ static enum sluice_status place_result(const struct machine *self, const struct 
                                        enum precedence *out)
 {
     const struct slice key = {view->key, view->operation->key_size};
+    const uint64_t time = view->operation->object_time;
     enum sluice_status status = SLUICE_OK;
-    bool stays = yields(command, view->operation, &rival), lacks_place = false;
+    bool revises = (wire_run_of(command)->flags & WIRE_RUN_REVISES) != 0;
+    if (revises && time > rival.object_time) { /* another run may have retracted its target meanwhile */
+        struct version target = {};
+        if ((status = find_reading(self, key, time, &target)) != SLUICE_OK)
+            return status;
+        revises = target.object_time == time;
+    }
+    bool stays = yields(command, view->operation, revises, &rival), lacks_place = false;
     /* Only the newest result takes the place of what a client has written or deleted. */
     if (!stays && is_untimed(&rival) && is_whole(view->operation)) {
         status = find_reading(self, key, rival.time - 1, &rival);
-        stays = !is_untimed(&rival) && yields(command, view->operation, &rival);
+        stays = !is_untimed(&rival) && yields(command, view->operation, revises, &rival);
     }
     if (status != SLUICE_OK || !stays)
         return status;
