@@ -224,6 +224,21 @@ def test_a_join_behind_a_stage_waits_for_a_full_batch(store):
         store.cli("lambda", "rm", each)
 
 
+@pytest.mark.deep
+def test_a_batch_that_waits_for_a_worker_stays_full_when_the_map_changes(store):
+    site = Site(store, "500ms")
+    pool(store, f"{site.name}/cams/yard")
+    name = site.install(source=SLOW.replace("sleep(0.1)", "sleep(0.5)"), batch=4, batch_ms=10000, isolation="process", processes=1)
+    for camera in 8 * [site.camera, f"{site.name}/cams/yard/north"]:
+        put(site.client, camera, b"frame")
+    for days in range(1, 1000):
+        store.cli("pool", "set", f"{site.name}/cams/yard", "--lateness", f"{days}d")
+        if lambda_status(store, name)["effects"] >= 3:
+            break
+    assert {size for size, _ in names(store, f"{site.name}/out/")} == {"4"}
+    store.cli("lambda", "rm", name)
+
+
 def test_a_timestamp_slightly_ahead_of_the_clock_does_not_shorten_the_wait(store):
     site = Site(store, "500ms")
     name = site.install(source=SLOW)
