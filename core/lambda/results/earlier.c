@@ -2,8 +2,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/lambda/results/earlier__.h"
+#include "core/lambda/results/joined__.h"
 #include "core/lambda/timers/timed__.h"
 #include "protocol/event_time/corrections.h"
 #include "protocol/lambda/author.h"
@@ -321,6 +323,9 @@ enum sluice_status earlier__is_retained(const struct earlier *self, const char *
 
 /* --- The outputs --- */
 
+/* A search reads all results within so many nanoseconds, about 39 hours. */
+constexpr uint64_t OFFSET_MAX_NS = UINT64_C(1) << 47;
+
 struct candidates {
     uint64_t from;
     struct bytes keys; /* each with its NUL */
@@ -376,17 +381,23 @@ static enum sluice_status outputs_of(const struct sluice_context *context, json_
 enum sluice_status earlier__search_outputs(struct earlier *self)
 {
     json_auto_t *outputs = nullptr;
-    struct candidates found = {.from = self->from};
+    const struct joins offsets = joined__offsets(self->context);
+    const uint64_t from =
+        self->from - MIN(self->from - MIN(self->from, WITHDRAWAL_TIME + 1), MIN(offsets.early_ns, OFFSET_MAX_NS));
+    const uint64_t to = self->to + MIN(MIN(offsets.late_ns, OFFSET_MAX_NS), UINT64_MAX - self->to);
+    struct candidates found = {.from = from};
+    if (MAX(offsets.early_ns, offsets.late_ns) > OFFSET_MAX_NS)
+        lambda__outdated(self->context->lambda->slot, LAMBDA__OUTDATED_RUNS);
     enum sluice_status status = outputs_of(self->context, &outputs);
     for (size_t i = 0; status == SLUICE_OK && i < json_array_size(outputs); i++) {
         const char *prefix = json_string_value(json_array_get(outputs, i));
-        status = list_candidates(self, prefix, self->to, &found);
+        status = list_candidates(self, prefix, to, &found);
         if (status == SLUICE_GONE || status == SLUICE_EPOCH_LOST) /* for one of its keys, which may be another */
             status = list_candidates(self, prefix, 0, &found);
     }
     const char *keys = (const char *)found.keys.data;
     for (size_t at = 0; status == SLUICE_OK && at < found.keys.size; at += strlen(keys + at) + 1)
-        status = search(self, keys + at, self->from, self->to, nullptr);
+        status = search(self, keys + at, from, to, nullptr);
     bytes_free(&found.keys);
     return status;
 }

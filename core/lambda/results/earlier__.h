@@ -62,7 +62,7 @@ struct lambda_call earlier__call(const struct sluice_context *context);
 /* Does the key's pool still have what was written at that commit timestamp? */
 [[nodiscard]] enum sluice_status earlier__is_retained(const struct earlier *self, const char *key, uint64_t time,
                                                       bool *out);
-/* Adds those from `from` to `to`, at any key below the lambda's outputs. */
+/* Adds those at any key below the lambda's outputs. */
 [[nodiscard]] enum sluice_status earlier__search_outputs(struct earlier *self);
 /* The version of a resource that the run of those results has used. NOT_FOUND: that is unknown, or gone. */
 [[nodiscard]] enum sluice_status earlier__model(const struct earlier *self, const char *key, struct lambda_pin *out);

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "core/lambda/results/joined__.h"
+#include "protocol/event_time/corrections.h"
 #include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/graph/stages.h"
 
@@ -58,17 +59,25 @@ void joined__begin(struct sluice_context *context, const struct lambda__event *e
         context->join = (struct lambda__join){.cut = at, .reach = at};
 }
 
+/* The time of the event, or those of the window. */
+static struct withdrawn_range times_of(const struct sluice_event *event)
+{
+    return event->window_end_ns != 0
+               ? (struct withdrawn_range){event->window_start_ns, event->window_end_ns - 1}
+               : (struct withdrawn_range){event->object.object_time_ns, event->object.object_time_ns};
+}
+
 /* A read without an end, or up to the handler's clock, asks for what is known now. A later run would get more, so it is
  * no join. Nor is one that names its commit timestamp. `out` gets only the durations. */
 static bool is_join(const struct sluice_context *context, const struct lambda_query *query, struct joins *out)
 {
     const bool is_point = query->kind == LAMBDA_QUERY_AT || query->kind == LAMBDA_QUERY_NEAREST;
-    const uint64_t time = context->event->object.object_time_ns;
+    const struct withdrawn_range own = times_of(context->event);
     const uint64_t from = is_point ? query->time : query->from, to = is_point ? query->time : query->to;
     if (!query->by_object_time || to == 0 || (!is_point && query->time != 0 && query->time < context->call.at))
         return false;
-    *out = (struct joins){.ahead_ns = to - MIN(to, time),
-                          .behind_ns = time - MIN(time, from),
+    *out = (struct joins){.ahead_ns = to - MIN(to, own.to),
+                          .behind_ns = own.from - MIN(own.from, from),
                           .near_ns = query->kind == LAMBDA_QUERY_NEAREST ? query->tolerance : 0};
     const uint64_t now = clock_realtime_ns(), running_ns = clock_monotonic_ns() - context->run->started_ns;
     const bool is_round =
@@ -83,27 +92,71 @@ bool joined__reads_anew(const struct sluice_context *context, const struct lambd
            (!query->by_object_time || is_join(context, query, &unused));
 }
 
+static void note(struct sluice_context *context, const struct joins *more)
+{
+    struct lambda__outputs *self = &context->lambda->slot->outputs;
+    pthread_mutex_lock(&context->host->lock);
+    if (!joins_cover(self->listed_joins, more) && !joins_cover(self->unlisted_joins, more) &&
+        joins_add(&self->unlisted_joins, more))
+        sem_post(&context->host->watermarks_wake);
+    pthread_mutex_unlock(&context->host->lock);
+}
+
+/* Triggers and the handler's own timers never run again. */
+static bool may_run_again(const struct sluice_context *context, const struct sluice_event *event)
+{
+    return (event->object.version != 0 || event->window_end_ns != 0) && !context->reads_only &&
+           atomic_load(&context->host->delivery.level) >= RUN_REVISIONS_LEVEL;
+}
+
+/* Those make the window run again by themselves. */
+static bool reads_own_window(const struct sluice_event *window, const struct lambda_query *query)
+{
+    return query->kind == LAMBDA_QUERY_RANGE && !query->prefix && strcmp(query->key, window->object.key) == 0 &&
+           query->from >= window->window_start_ns && query->to < window->window_end_ns;
+}
+
 void joined__note(struct sluice_context *context, const struct lambda_query *query)
 {
     const struct lambda__event *event = context->run != nullptr ? context->run->event : nullptr;
+    const struct lambda *lambda = context->lambda;
     const struct sluice_lambda_object *object = &context->event->object;
     struct joins read;
-    if (event == nullptr || event->replays || object->version == 0 || context->reads_only ||
-        !is_join(context, query, &read) || atomic_load(&context->host->delivery.level) < RUN_REVISIONS_LEVEL)
+    if (event == nullptr || event->replays || !may_run_again(context, context->event) ||
+        reads_own_window(context->event, query) || !is_join(context, query, &read))
         return;
-    const bool has_seen_later = wait_for_covers(context->lambda->options.wait_for, query->key, query->prefix) ||
-                                joined__reads_anew(context, query);
+    const bool has_seen_later =
+        wait_for_covers(lambda->options.wait_for, query->key, query->prefix) || joined__reads_anew(context, query);
+    const bool has_backfilled = lambda->from_ns != 0 || lambda->background.started_ns != 0;
     json_auto_t *keys = json_pack("[s]", query->key);
     read.keys = keys;
     read.lead_ns =
         object->object_time_ns > object->time_ns + JOINS_LEAD_NS ? object->object_time_ns - object->time_ns : 0;
-    read.first_ns = object->time_ns;
+    read.first_ns = object->version != 0 ? object->time_ns : has_backfilled ? 1 : lambda->registered_ns;
     read.since_ns = MAX(context->call.cut_origin != 0 ? context->call.cut_time : object->time_ns,
                         has_seen_later ? joined__again_at(event) : 0);
-    struct lambda__outputs *self = &context->lambda->slot->outputs;
+    if (keys != nullptr)
+        note(context, &read);
+}
+
+void joined__note_result(struct sluice_context *context, const struct sluice_event *event, uint64_t time)
+{
+    const struct withdrawn_range own = times_of(event);
+    if (!withdrawn_range_has(own, time) && may_run_again(context, event))
+        note(context, &(struct joins){.early_ns = own.from - MIN(own.from, time),
+                                      .late_ns = time - MIN(time, own.to),
+                                      .first_ns = INT64_MAX,
+                                      .since_ns = clock_realtime_ns()});
+}
+
+struct joins joined__offsets(const struct sluice_context *context)
+{
+    const struct lambda__outputs *self = &context->lambda->slot->outputs;
+    struct joins listed = {}, unlisted = {};
     pthread_mutex_lock(&context->host->lock);
-    if (keys != nullptr && !joins_cover(self->listed_joins, &read) && !joins_cover(self->unlisted_joins, &read) &&
-        joins_add(&self->unlisted_joins, &read))
-        sem_post(&context->host->watermarks_wake);
+    (void)joins_read(self->listed_joins, &listed);
+    (void)joins_read(self->unlisted_joins, &unlisted);
     pthread_mutex_unlock(&context->host->lock);
+    return (struct joins){.early_ns = MAX(listed.early_ns, unlisted.early_ns),
+                          .late_ns = MAX(listed.late_ns, unlisted.late_ns)};
 }

@@ -4,6 +4,7 @@
 #define LAMBDA_JOINED_INTERNAL_H
 
 #include "core/lambda/run/run__.h"
+#include "protocol/lambda/graph/joins.h"
 
 /* Has a change of a joined reading caused it? */
 bool joined__is_repeat(const struct lambda__event *event);
@@ -17,5 +18,9 @@ void joined__begin(struct sluice_context *context, const struct lambda__event *e
 bool joined__reads_anew(const struct sluice_context *context, const struct lambda_query *query);
 /* After a read that has succeeded. Takes host->lock. */
 void joined__note(struct sluice_context *context, const struct lambda_query *query);
+/* For each of the run's writes, so that a later run finds those that have another time than their event. */
+void joined__note_result(struct sluice_context *context, const struct sluice_event *event, uint64_t time);
+/* Only `early_ns` and `late_ns`, as far as this node knows them. */
+struct joins joined__offsets(const struct sluice_context *context);
 
 #endif

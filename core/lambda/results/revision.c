@@ -431,7 +431,7 @@ bool revision__finish(struct revision *self)
     }
     /* What has superseded the event may have run already, and would not take these results back. */
     if (context->run->event->overtaken && self->earlier.is_superseded && !self->skips &&
-        !accumulates(&context->outbox)) {
+        self->kind != REVISION_REINSTATED && !accumulates(&context->outbox)) {
         drop_writes(&context->outbox, is_stored);
         return true;
     }

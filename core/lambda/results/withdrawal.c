@@ -92,15 +92,20 @@ static const struct earlier_event *listed_at(const struct page *self, size_t ind
     return (const struct earlier_event *)(const void *)self->listed.data + index;
 }
 
+static bool reopen_at(struct sluice_context *context, uint64_t time)
+{
+    const int result = lambda__windows_reopen(context, time);
+    return result == 0 || lambda__timed_fail(context, "opening a window", result) != LAMBDA__FAIL;
+}
+
 /* Ends the page where the run could set no more timers. */
 static bool reopen_windows(struct page *self)
 {
     struct sluice_context *context = self->earlier.context;
     for (size_t i = 0; i < self->count; i++) {
         const struct earlier_event *each = listed_at(self, i);
-        const int result = each->version < self->withdrawal ? lambda__windows_reopen(context, each->event_time) : 0;
-        if (result != 0)
-            return lambda__timed_fail(context, "opening a window", result) != LAMBDA__FAIL;
+        if (each->version < self->withdrawal && !reopen_at(context, each->event_time))
+            return false;
         if (context->outbox.state_count + 2 * LAMBDA__OVERLAP_MAX > RUN_CHECKS_MAX)
             self->count = i + 1;
     }
@@ -170,6 +175,8 @@ bool withdrawal__run(struct sluice_context *context, const struct lambda__event 
     if (page.earlier.key == nullptr)
         return earlier__passed(context, SLUICE_MEMORY);
     view->object.key = page.earlier.key;
+    if (version == 0)
+        return reopen_at(context, (uint64_t)from);
     bool good = earlier__passed(
         context, earlier__list(&page.earlier, (struct query_authors){(uint64_t)from, (uint64_t)to, (uint64_t)behind},
                                AUTHORS_PAGE));

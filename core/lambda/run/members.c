@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "core/lambda/commit/commit__.h"
+#include "core/lambda/results/joined__.h"
 #include "protocol/event_time/backdated.h"
 #include "protocol/event_time/corrections.h"
 
@@ -102,7 +103,12 @@ void lambda__members_date(struct sluice_context *context)
         const struct sluice_event *event = event_at(context, member - 1);
         const uint64_t time = context->lambda->options.cut == LAMBDA_CUT_ORIGIN ? event->origin_object_time_ns
                                                                                 : event->object.object_time_ns;
-        if (effect->purpose != LAMBDA__EFFECT || (effect->flags & WIRE_OBJECT_TIME) != 0 || time == 0)
+        const bool is_dated = (effect->flags & WIRE_OBJECT_TIME) != 0;
+        if (effect->purpose != LAMBDA__EFFECT || time == 0)
+            continue;
+        if (!effect->trigger)
+            joined__note_result(context, event, is_dated ? effect->object_time : time);
+        if (is_dated)
             continue;
         effect->object_time = effect->remove ? time_of_delete(context, event, effect, time) : time;
         effect->flags |= effect->object_time != 0 ? WIRE_OBJECT_TIME : 0;

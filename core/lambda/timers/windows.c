@@ -10,6 +10,7 @@
 #include "core/lambda/timers/upstream__.h"
 #include "protocol/event_time/backdated.h"
 #include "protocol/event_time/corrections.h"
+#include "protocol/lambda/window.h"
 
 #define SLOTS_MAX        65536u
 #define BACKFILL_WAIT_NS (10 * NS_PER_S)
@@ -99,10 +100,9 @@ static bool has_sources(struct sluice_context *context)
     return status == SLUICE_OK && timing.has_sources;
 }
 
-/* Windows start at multiples of the step. */
 static uint64_t first_start(const struct lambda__timed *timed, uint64_t time)
 {
-    return time < timed->span ? 0 : ((time - timed->span) / timed->step + 1) * timed->step;
+    return window_first((struct window){timed->span, timed->step}, time);
 }
 
 /* Of the windows that contain the event, those from `*first` to `*last` contain no earlier version. */

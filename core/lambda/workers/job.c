@@ -158,7 +158,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         lambda__member_join(context);
     if (context->permissions != NULL && !lambda__permit_events(context))
         return false;
-    const bool may_have_run = (event->origin.cycle_hops & RUN_ORIGIN_MARKS) != 0 || event->replays;
+    const bool may_have_run = (event->origin.cycle_hops & RUN_ORIGIN_MARKS) != 0 || event->replays || event->overtaken;
     if (may_have_run && !revision__begin(revision, context, event, timer))
         return false;
     if (may_have_run)

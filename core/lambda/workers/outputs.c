@@ -1,7 +1,5 @@
 /* Adds what lambdas write and join, and that they have outdated results, to the cluster map. */
 #include <jansson.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "core/lambda/patience.h"
@@ -55,18 +53,8 @@ static bool rewrites_equal(const struct map *map, const struct map_lambda *lambd
     return reaches_fan_in(map, lambda);
 }
 
-static uint64_t longest_window(const struct map_lambda *lambda)
-{
-    static const char word[] = "window ";
-    uint64_t longest = 0;
-    for (const struct map_watch *each = lambda->watches; each < lambda->watches + lambda->watch_count; each++)
-        if (each->kind == MAP_WATCH_TIMED && strncmp(each->pattern, word, strlen(word)) == 0)
-            longest = MAX(longest, strtoull(each->pattern + strlen(word), NULL, 10));
-    return longest;
-}
-
-/* The reads of windows are not noted, nor were those before an upgrade or a restore. A lambda that only counts what it
- * misses is therefore taken to have read all that it waits for. */
+/* The reads from before an upgrade or a restore are not noted. A lambda that only counts what it misses is therefore
+ * taken to have read all that it waits for. */
 static void assume_joins(struct lambda__outputs *self, const struct map *map, const struct map_lambda *entry)
 {
     if (map->level < RUN_REVISIONS_LEVEL || entry->options.wait_for[0] == '\0' || stages_follows(entry))
@@ -76,8 +64,7 @@ static void assume_joins(struct lambda__outputs *self, const struct map *map, co
     for (const char *prefix = entry->options.wait_for; good && *prefix != '\0'; prefix = wait_for_next(prefix))
         good = outputs_add(&keys, prefix, wait_for_size(prefix));
     const struct joins assumed = {.keys = keys,
-                                  .ahead_ns = longest_window(entry) + entry->options.wait_ahead_ms * NS_PER_MS,
-                                  .behind_ns = longest_window(entry),
+                                  .ahead_ns = entry->options.wait_ahead_ms * NS_PER_MS,
                                   .first_ns = 1,
                                   .since_ns = MAX(entry->registered_ns, clock_realtime_ns() - ASSUMED_NS)};
     if (good && !joins_cover(entry->joins, &assumed))

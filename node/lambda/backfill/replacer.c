@@ -99,7 +99,7 @@ static enum sluice_status await_stage(struct replacer *self, const struct map_la
     const uint64_t until = *time;
     bool stopped = false;
     enum sluice_status status = await_events(self, lambda, time, &stopped);
-    if (status != SLUICE_OK || stopped || !replace_has_windows(lambda))
+    if (status != SLUICE_OK || stopped || !stages_has_windows(lambda))
         return status;
     status = await_windows(self, lambda, until);
     *time = MAX(*time, clock_realtime_ns());
@@ -340,7 +340,7 @@ static enum sluice_status finish(struct replacer *self)
 {
     uint64_t time = self->lambda->background.to_ns;
     enum sluice_status status = await_run(self);
-    if (status == SLUICE_OK && replace_has_windows(self->lambda))
+    if (status == SLUICE_OK && stages_has_windows(self->lambda))
         status = await_stage(self, self->lambda, &time);
     if (status == SLUICE_OK)
         status = check_outputs(self);

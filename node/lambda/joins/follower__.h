@@ -9,6 +9,7 @@
 #include "node/lambda/inner.h"
 #include "protocol/lambda/graph/joins.h"
 #include "protocol/lambda/graph/stages.h"
+#include "protocol/map/timing.h"
 
 #define FOLLOWER_CALL ((struct sluice_call){.timeout_ms = 5000, .admin = true})
 
@@ -61,6 +62,8 @@ bool follower__keys(struct follower *self, struct json_t **out);
 
 /* --- repeats.c --- */
 
+/* The least lateness of the lambda's windows, and any of their sources. */
+struct map_timing follower__timing(const struct map *map, const struct map_lambda *lambda);
 /* Runs the events again whose reads these changes may alter. It takes those out of `changes`, an array of struct
  * change. The ones that are left must wait until `*due_ns`, by the monotonic clock. */
 bool follower__repeat(struct follower *self, struct bytes *changes, uint64_t *due_ns);

@@ -98,9 +98,11 @@ static uint64_t stamp_of(const struct map *map, const struct map_lambda *lambda)
         lambda != nullptr && lambda->joins != nullptr && lambda->enabled ? joins_watched(map, lambda) : nullptr;
     if (keys == nullptr || awaits_backfill(map, lambda))
         return 0;
+    const struct map_timing timing = follower__timing(map, lambda);
     json_auto_t *facts =
-        json_pack("[O, o?, O, I, I, I]", keys, follower__reached(map, lambda), lambda->joins,
-                  (json_int_t)lambda->version, (json_int_t)lambda->identity, (json_int_t)map->history.id);
+        json_pack("[O, o?, O, I, b, I, I, I]", keys, follower__reached(map, lambda), lambda->joins,
+                  (json_int_t)timing.lateness_ns, timing.sources != nullptr, (json_int_t)lambda->version,
+                  (json_int_t)lambda->identity, (json_int_t)map->history.id);
     char *text = json_dumps(facts, JSON_COMPACT);
     uint64_t stamp = fnv1a(FNV_BASIS, text, text != nullptr ? strlen(text) : 0);
     free(text);

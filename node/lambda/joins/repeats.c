@@ -2,7 +2,9 @@
  *
  * 1. A change alters the reads up to its key's next reading. The joins' durations widen that span.
  * 2. An event in the span is affected if it was committed before the change.
- * 3. Once the lambda has run it, a request in its shard runs it again, in its key's order. */
+ * 3. Once the lambda has run it, a request in its shard runs it again, in its key's order.
+ *
+ * A window is affected if it overlaps the span and had closed before the change. One of its events stands for it. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -20,6 +22,8 @@
 #include "protocol/event_time/corrections.h"
 #include "protocol/lambda/author.h"
 #include "protocol/lambda/waiting.h"
+#include "protocol/lambda/window.h"
+#include "protocol/lambda/withdrawn.h"
 #include "protocol/stored_type.h"
 
 constexpr uint64_t CLOSE_NS = NS_PER_S; /* so short a span is not worth a request for its exact end */
@@ -153,7 +157,7 @@ struct requests {
         struct requests *all;
         const struct sluice_object *event;
         char *text;
-        bool is_stored;
+        bool is_stored, is_for_windows;
     } items[REQUESTS_MAX];
     size_t count, open;
     uint64_t last_ns;       /* the commit timestamp of the latest that is stored */
@@ -221,6 +225,11 @@ static bool describe(struct follower *follower, struct request *self)
                   json_sprintf("%" PRIu64 " %" PRIu64 " %" PRIu64, origin.time, origin.object_time, origin.id), "marks",
                   (json_int_t)(RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES), "labels",
                   event->labels ?: "", event->labels_size, JOINS_MEMBER, self->all->keys);
+    const json_int_t time = (json_int_t)event->object_time_ns;
+    if (self->is_for_windows && json_array_size(self->all->keys) > 0 &&
+        json_object_update_new(record,
+                               json_pack("{s:i, s:[I, I, i]}", "version", 0, WITHDRAWN_MEMBER, time, time, 0)) != 0)
+        return false;
     self->text = json_dumps(record, JSON_COMPACT);
     return self->text != nullptr;
 }
@@ -307,7 +316,24 @@ static bool flush(struct requests *self)
     return good;
 }
 
-/* --- Events --- */
+/* --- Events and windows --- */
+
+static void take_timing(void *arg, const struct map_timing *timing)
+{
+    struct map_timing *all = arg;
+    all->lateness_ns = timing->lateness_ns != 0 ? MIN(all->lateness_ns, timing->lateness_ns) : all->lateness_ns;
+    all->sources = all->sources ?: timing->sources;
+}
+
+struct map_timing follower__timing(const struct map *map, const struct map_lambda *lambda)
+{
+    struct map_timing all = {.lateness_ns = INT64_MAX};
+    for (size_t i = 1; i < lambda->watch_count; i++)
+        if (window_read(&lambda->watches[i], &(struct window){}))
+            map_timings_each(map, lambda->watches[i - 1].pattern, stages_watch_start(&lambda->watches[i - 1]),
+                             take_timing, &all);
+    return all;
+}
 
 /* Spans that overlap or are close, by their starts. */
 struct group {
@@ -356,22 +382,63 @@ static void start_range(struct sluice_client *client, const void *request, void 
     sluice__range_where(client, &self->range, &self->filter, follower__answered, arg);
 }
 
+/* The event times of the windows that overlap the group, and that have ended by this time. */
+static struct span window_times(const struct group *group, struct window window, uint64_t ended)
+{
+    const uint64_t first = window_first(window, group->whole.from);
+    const uint64_t last = window_last(window, MIN(group->whole.to, ended - MIN(ended, window.span)));
+    return (struct span){MAX(first, 1), first <= last ? last + window.span - 1 : 0, group->whole.time};
+}
+
+/* Sources can close a window before the lateness has passed. A lambda that only counts what it misses would then count
+ * punctual readings. */
+static bool find_closed(struct requests *requests, const struct group *group, struct window window, struct span *out)
+{
+    const struct map_timing timing = follower__timing(requests->follower->map, requests->follower->lambda);
+    const uint64_t time = group->whole.time;
+    const struct span early = window_times(group, window, time);
+    *out = window_times(group, window, time - MIN(time, timing.lateness_ns));
+    if (timing.sources == nullptr || early.to == out->to)
+        return true;
+    if (!check(requests))
+        return false;
+    *out = json_array_size(requests->keys) > 0 ? early : *out;
+    return true;
+}
+
+/* False: an event of the same windows is in `seen` already. */
+static bool stands_for_windows(json_t *seen, struct window window, const struct sluice_object *event)
+{
+    json_auto_t *name = json_sprintf("%" PRIu64 " %" PRIu64 " %s", window_first(window, event->object_time_ns),
+                                     window_last(window, event->object_time_ns), event->key);
+    const bool is_new = json_object_get(seen, json_string_value(name)) == nullptr;
+    (void)json_object_set(seen, json_string_value(name), json_true());
+    return is_new;
+}
+
 static bool repeat_watched(struct requests *requests, const struct group *group, const struct map_watch *watch)
 {
     struct follower *self = requests->follower;
-    const uint64_t earliest =
-        group->whole.from >= BACKDATED_ABSOLUTE_NS ? group->whole.from - MIN(group->whole.from, lead_of(self)) : 0;
+    struct window window;
+    struct span times = group->whole;
+    const bool has_windows =
+        watch + 1 < self->lambda->watches + self->lambda->watch_count && window_read(watch + 1, &window);
+    if (has_windows && !find_closed(requests, group, window, &times))
+        return false;
+    const uint64_t earliest = times.from >= BACKDATED_ABSOLUTE_NS ? times.from - MIN(times.from, lead_of(self)) : 0;
     struct range_request request = {.range = {.call = FOLLOWER_CALL,
                                               .prefix = watch->pattern,
                                               .prefix_size = stages_watch_start(watch),
                                               .time_from_ns = MAX(earliest, self->joins.first_ns),
                                               .time_to_ns = group->whole.time - 1,
                                               .gaps = true},
-                                    .filter = {group->whole.from, group->whole.to, RANGE_FILTER_READINGS}};
+                                    .filter = {times.from, times.to, RANGE_FILTER_READINGS}};
     struct pattern *pattern = nullptr;
     struct sluice_answer *page = nullptr;
+    json_auto_t *seen = json_object();
     char error[128];
-    if (request.range.prefix_size == SIZE_MAX || request.range.time_from_ns > request.range.time_to_ns)
+    if (request.range.prefix_size == SIZE_MAX || times.from > times.to ||
+        request.range.time_from_ns > request.range.time_to_ns)
         return true;
     bool good = pattern_compile(watch->kind, watch->pattern, strlen(watch->pattern), &pattern, error, sizeof(error)) ==
                 SLUICE_OK;
@@ -382,10 +449,11 @@ static bool repeat_watched(struct requests *requests, const struct group *group,
         sluice_answer_free(before);
         for (size_t i = 0; good && i < page->object_count; i++) {
             const struct sluice_object *each = &page->objects[i];
-            if (!is_affected(group, each) || !is_event(self->lambda, each) ||
-                !pattern_match(pattern, each->key, each->key_size))
+            if (!is_event(self->lambda, each) || !pattern_match(pattern, each->key, each->key_size) ||
+                !(has_windows ? stands_for_windows(seen, window, each) : is_affected(group, each)))
                 continue;
-            requests->items[requests->count++] = (struct request){.all = requests, .event = each};
+            requests->items[requests->count++] =
+                (struct request){.all = requests, .event = each, .is_for_windows = has_windows};
             good = requests->count < REQUESTS_MAX || flush(requests);
         }
         good = good && flush(requests);

@@ -1,25 +1,11 @@
 #include "protocol/lambda/backfill/replace.h"
 
 #include <jansson.h>
-#include <stdlib.h>
 #include <sys/param.h>
 
+#include "protocol/lambda/window.h"
+
 /* --- Ranges --- */
-
-struct window {
-    uint64_t span, step;
-};
-
-static bool read_window(const struct map_watch *watch, struct window *out)
-{
-    static const char word[] = "window ";
-    char *rest = NULL;
-    if (watch->kind != MAP_WATCH_TIMED || strncmp(watch->pattern, word, strlen(word)) != 0)
-        return false;
-    out->span = strtoull(watch->pattern + strlen(word), &rest, 10);
-    out->step = strtoull(rest, NULL, 10);
-    return out->step != 0 && out->step <= out->span && out->span < REPLACE_NO_END;
-}
 
 /* The event times of all windows that overlap the range. */
 static struct withdrawn_range widen(const struct map_lambda *lambda, struct withdrawn_range range)
@@ -27,21 +13,12 @@ static struct withdrawn_range widen(const struct map_lambda *lambda, struct with
     struct withdrawn_range wide = range;
     struct window each;
     for (size_t i = 0; i < lambda->watch_count; i++) {
-        if (!read_window(&lambda->watches[i], &each))
+        if (!window_read(&lambda->watches[i], &each))
             continue;
-        const uint64_t first = range.from < each.span ? 1 : ((range.from - each.span) / each.step + 1) * each.step;
-        wide.from = MIN(wide.from, first);
-        wide.to = MAX(wide.to, MIN(range.to - range.to % each.step + each.span - 1, REPLACE_NO_END));
+        wide.from = MIN(wide.from, MAX(window_first(each, range.from), 1));
+        wide.to = MAX(wide.to, MIN(window_last(each, range.to) + each.span - 1, REPLACE_NO_END));
     }
     return wide;
-}
-
-bool replace_has_windows(const struct map_lambda *lambda)
-{
-    for (size_t i = 0; i < lambda->watch_count; i++)
-        if (read_window(&lambda->watches[i], &(struct window){0}))
-            return true;
-    return false;
 }
 
 /* A window's origin has its last nanosecond. A restored result has no origin, and at the border of two windows it may
@@ -51,7 +28,7 @@ struct replace_ranges replace_ranges_of(const struct map *map, const struct map_
 {
     const struct withdrawn_range wide = widen(lambda, range);
     struct replace_ranges self = {.origins = {range.from, wide.to}, .results = wide, .events = wide};
-    if (map->history.cause >= MAP_HISTORY_RESTORED && replace_has_windows(lambda)) {
+    if (map->history.cause >= MAP_HISTORY_RESTORED && stages_has_windows(lambda)) {
         self.results.to = MIN(wide.to + 1, REPLACE_NO_END);
         self.events = widen(lambda, (struct withdrawn_range){MAX(wide.from - 1, 1), self.results.to});
     }
@@ -69,7 +46,7 @@ const char *replace_obstacle(const struct map *map, const struct map_lambda *lam
     for (const struct map_watch *watch = lambda->watches; watch < lambda->watches + lambda->watch_count; watch++) {
         const size_t size = stages_watch_start(watch);
         const struct map_pool *pool = size != SIZE_MAX ? map_pool_of(map, watch->pattern, size) : NULL;
-        if (watch->kind == MAP_WATCH_TIMED && !read_window(watch, &(struct window){0}))
+        if (watch->kind == MAP_WATCH_TIMED && !window_read(watch, &(struct window){0}))
             return "has timers or a fan-in, whose state depends on all earlier events";
         if (pool != NULL && pool->kind == MAP_POOL_TRIGGER)
             return "watches a trigger pool, whose events are not stored";

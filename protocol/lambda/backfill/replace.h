@@ -42,7 +42,6 @@ static inline struct withdrawn_range replace_range(const struct map_background *
 {
     return (struct withdrawn_range){self->replace.from_ns, self->replace.to_ns};
 }
-bool replace_has_windows(const struct map_lambda *lambda);
 /* NULL, or why the lambda's results cannot be replaced, as the rest of a sentence that begins with its name. */
 const char *replace_obstacle(const struct map *map, const struct map_lambda *lambda);
 /* Does `reader` replace its results after `writer` has? The stages of a loop do not wait for each other, and a

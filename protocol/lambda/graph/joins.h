@@ -1,5 +1,5 @@
-/* What a lambda reads by event time; see docs/design/results.md. Lambdas do not declare that, so the nodes note it in
- * the cluster map, as a JSON object with the members of struct joins. */
+/* What a lambda reads and writes by event time; see docs/design/results.md. Lambdas do not declare that, so the nodes
+ * note it in the cluster map, as a JSON object with the members of struct joins. */
 #ifndef PROTOCOL_JOINS_H
 #define PROTOCOL_JOINS_H
 
@@ -21,13 +21,15 @@ constexpr uint64_t JOINS_NEW_STAGE_NS = UINT64_C(600000000000);
 /* Followers allow for clocks that are so far ahead. */
 constexpr uint64_t JOINS_LEAD_NS = UINT64_C(5000000000);
 
-/* The durations are the longest of any read, and count from the event time of the run's event. */
+/* The durations are the longest of any read, and count from the time of the run's event, or from the ends of its
+ * window. */
 struct joins {
     struct json_t *keys; /* as a lambda's outputs; see stages.h */
     uint64_t ahead_ns, behind_ns;
-    uint64_t near_ns;  /* the tolerance of a read of the nearest version */
-    uint64_t lead_ns;  /* by which the time of an event was ahead of its commit, if that is over JOINS_LEAD_NS */
-    uint64_t first_ns; /* the commit timestamp of the oldest event whose run has read so */
+    uint64_t near_ns; /* the tolerance of a read of the nearest version */
+    uint64_t lead_ns; /* by which the time of an event was ahead of its commit, if that is over JOINS_LEAD_NS */
+    uint64_t early_ns, late_ns; /* by which the time of a result was before or after that */
+    uint64_t first_ns;          /* the commit timestamp of the oldest event whose run has read so */
     uint64_t since_ns; /* the readings after this commit timestamp may matter to the reads that were added last ... */
     uint64_t noted_ns; /* ... at this time */
 };

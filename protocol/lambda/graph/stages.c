@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "protocol/lambda/window.h"
 #include "protocol/wire.h"
 
 bool stages_copy_learned(json_t *to, const json_t *from)
@@ -200,28 +201,27 @@ size_t stages_watch_start(const struct map_watch *watch)
     }
 }
 
-static bool has_windows(const struct map_lambda *lambda)
+bool stages_has_windows(const struct map_lambda *lambda)
 {
     for (size_t i = 0; i < lambda->watch_count; i++)
-        if (lambda->watches[i].kind == MAP_WATCH_TIMED && strncmp(lambda->watches[i].pattern, "window ", 7) == 0)
+        if (window_read(&lambda->watches[i], &(struct window){}))
             return true;
-    return lambda->canary != NULL && has_windows(lambda->canary);
+    return lambda->canary != NULL && stages_has_windows(lambda->canary);
 }
 
 bool stages_waits(const struct map_lambda *lambda)
 {
-    return has_windows(lambda) || lambda->options.wait_for[0] != '\0' ||
+    return stages_has_windows(lambda) || lambda->options.wait_for[0] != '\0' ||
            (lambda->canary != NULL && stages_waits(lambda->canary));
 }
 
-/* A lambda that skips events has no results for most of them. No event stands for the joins of a window. */
+/* A lambda that skips events has no results for most of them. */
 bool stages_follows(const struct map_lambda *lambda)
 {
     for (size_t i = 0; i < lambda->watch_count; i++)
         if (map_watch_is_fan_in(lambda->watches[i].kind, lambda->watches[i].pattern))
             return false;
-    return lambda->options.limits.network == 0 && strcmp(map_lambda_order(lambda), "latest") != 0 &&
-           (lambda->options.wait_for[0] == '\0' || !has_windows(lambda));
+    return lambda->options.limits.network == 0 && strcmp(map_lambda_order(lambda), "latest") != 0;
 }
 
 bool stages_writes(const struct map_lambda *lambda, const char *start, size_t size)
@@ -274,7 +274,7 @@ bool stages_awaits(const struct map *map, const struct map_lambda *reader, const
 {
     if (reader == writer || !stages_waits(reader))
         return false;
-    bool awaits = stages_joins(writer, reader) || (has_windows(reader) && stages_reaches(map, writer, reader));
+    bool awaits = stages_joins(writer, reader) || (stages_has_windows(reader) && stages_reaches(map, writer, reader));
     for (const struct map_lambda *each = map->lambdas; !awaits && each < map->lambdas + map->lambda_count; each++)
         awaits = each != reader && stages_joins(each, reader) && stages_reaches(map, writer, each);
     return awaits;

@@ -54,6 +54,7 @@ uint64_t output_times_last(const struct map_lambda *lambda);
 
 /* The size of the beginning that all keys of the watch share; SIZE_MAX: it matches no key. */
 size_t stages_watch_start(const struct map_watch *watch);
+bool stages_has_windows(const struct map_lambda *lambda);
 /* Does the lambda or its canary wait for its inputs, as a join or with windows? */
 bool stages_waits(const struct map_lambda *lambda);
 /* Do its results follow late and corrected readings by themselves? Whether it has state is not in the map. */

@@ -36,12 +36,12 @@ struct stage {
     const char *output;         /* a prefix */
     const char *joined;         /* the key that a join reads */
     const struct stage *before; /* in a branch of the fan-in; NULL: it gets the origins */
-    bool merges;                /* the events of several keys write one key, whose last live result is current */
+    bool merges;                /* a key's live results come in any order, and the last one is current */
     bool deletes;               /* its keys */
     bool is_used, is_in_branch;
     uint64_t size_ns, step_ns; /* of windows */
     uint64_t timeout_ns;       /* of a fan-in */
-    uint32_t query;            /* the kind of a join's read */
+    uint32_t query;            /* the kind of a join's read; of windows: 1 if it begins earlier */
     int64_t version;           /* of the code that all its results must come from */
     char options[128];         /* further members of its manifest */
 };
@@ -52,7 +52,7 @@ struct stage_code {
     int64_t version;
 };
 
-constexpr size_t STAGE_COUNT = 12;
+constexpr size_t STAGE_COUNT = 13;
 constexpr size_t BRANCH_COUNT = 2;
 /* In the order of the pipeline. */
 extern struct stage stages[STAGE_COUNT];

@@ -2,7 +2,7 @@
  *
  *     raw/ -> calibrate -> split -> merge        tags/ -> weigh, which joins raw/a or cal/a -> alarm
  *     raw/ -> width and (tint ->) colour -> decide        raw/ -> latch, which also deletes
- *     two stages of windows, each over one of those prefixes */
+ *     raw/ -> peak, whose results have other times        two stages of windows over those prefixes, which may join */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -66,6 +66,15 @@ static int split(struct sluice_context *context, const struct sluice_event *even
     return result;
 }
 
+/* The value decides on the result's time, as with the peak in a block of samples. */
+static int peak(struct sluice_context *context, const struct sluice_event *event, void *closure)
+{
+    const struct stage_code *code = closure;
+    const int64_t value = value_of(&event->object) + code->version;
+    const uint64_t time_ns = event->object.object_time_ns + (uint64_t)(value % 7) * TICK_OF_READINGS_NS - REACH_NS;
+    return value % 5 == 0 ? 0 : put(code, context, name_of(&event->object), value, time_ns);
+}
+
 static int merge(struct sluice_context *context, const struct sluice_event *event, void *closure)
 {
     const struct stage_code *code = closure;
@@ -119,17 +128,23 @@ static int weigh(struct sluice_context *context, const struct sluice_event *even
 static int total(struct sluice_context *context, const struct sluice_event *event, void *closure)
 {
     const struct stage_code *code = closure;
-    const struct sluice_query query = {.size = sizeof(query),
-                                       .kind = SLUICE_QUERY_RANGE,
-                                       .flags = SLUICE_QUERY_EVENT_TIME | SLUICE_QUERY_VALUES,
-                                       .key = event->object.key,
-                                       .from_ns = event->window_start_ns,
-                                       .to_ns = event->window_end_ns - 1};
+    struct sluice_query query = {.size = sizeof(query),
+                                 .kind = SLUICE_QUERY_RANGE,
+                                 .flags = SLUICE_QUERY_EVENT_TIME | SLUICE_QUERY_VALUES,
+                                 .key = event->object.key,
+                                 .from_ns = event->window_start_ns,
+                                 .to_ns = event->window_end_ns - 1};
     struct sum sum = {.total = code->version};
-    const int result = code->host->query(context, &query, add, &sum);
-    return result != 0 ? result
-                       : put(code, context, name_of(&event->object), sum.total,
-                             code->stage->name[0] == 't' ? event->window_start_ns : 0);
+    int result = code->host->query(context, &query, add, &sum);
+    if (result == 0 && code->stage->joined != nullptr) {
+        query.key = code->stage->joined;
+        query.from_ns -= code->stage->query * REACH_NS;
+        result = code->host->query(context, &query, add, &sum);
+    }
+    return result != 0 && result != SLUICE_LAMBDA_NOT_FOUND
+               ? result
+               : put(code, context, name_of(&event->object), sum.total,
+                     code->stage->name[0] == 't' ? event->window_start_ns : 0);
 }
 
 static int width(struct sluice_context *context, const struct sluice_event *event, void *closure)
@@ -147,7 +162,7 @@ static int decide(struct sluice_context *context, const struct sluice_event *eve
     return put(code, context, name_of(&inputs[0]), 10000 * value_of(&inputs[0]) + second, 0);
 }
 
-enum { CALIBRATE, SPLIT, MERGE, WEIGH, ALARM, WIDTH, TINT, COLOUR, DECIDE, LATCH, TOTAL, SUM };
+enum { CALIBRATE, SPLIT, MERGE, WEIGH, ALARM, WIDTH, TINT, COLOUR, DECIDE, LATCH, PEAK, TOTAL, SUM };
 
 struct stage stages[STAGE_COUNT] = {
     [CALIBRATE] = {"calibrate", STAGE_EVENTS, calibrate, "raw/", "cal/"},
@@ -160,6 +175,7 @@ struct stage stages[STAGE_COUNT] = {
     [COLOUR] = {"colour", STAGE_EVENTS, calibrate, "raw/", "colours/", .is_in_branch = true},
     [DECIDE] = {"decide", STAGE_FAN_IN, decide, "raw/", "verdicts/"},
     [LATCH] = {"latch", STAGE_EVENTS, latch, "raw/", "latches/", .deletes = true},
+    [PEAK] = {"peak", STAGE_EVENTS, peak, "raw/", "peaks/", .merges = true},
     [TOTAL] = {"total", STAGE_WINDOWS, total, nullptr, "totals/"},
     [SUM] = {"sum", STAGE_WINDOWS, total, nullptr, "sums/"},
 };
@@ -174,6 +190,8 @@ static void draw_window(struct stage *self)
     self->input = earlier->is_used && earlier->kind != STAGE_WINDOWS ? earlier->output : "raw/";
     self->step_ns = (2 + draw_below(6)) * TICK_OF_READINGS_NS;
     self->size_ns = self->step_ns * (1 + draw_below(2));
+    self->joined = one_in(2) ? nullptr : one_in(2) ? "tags/a" : stages[CALIBRATE].is_used ? "cal/a" : "raw/a";
+    self->query = (uint32_t)draw_below(2);
 }
 
 /* An input that comes after the timeout is no input, so a join's repeats need a timeout that never comes. */
@@ -198,7 +216,7 @@ static void draw_fan_in()
 static void draw_options(struct stage *self)
 {
     const bool batches = self->kind <= STAGE_JOIN && one_in(4);
-    const bool waits = self->kind == STAGE_JOIN && one_in(3);
+    const bool waits = self->joined != nullptr && one_in(3);
     (void)snprintf(self->options, sizeof(self->options), "%s%s%s%s%s", batches ? ",\"batch\":4" : "",
                    one_in(2) ? ",\"placement\":\"leader\"" : "", waits ? ",\"wait_for\":[\"" : "",
                    waits ? self->joined : "", waits ? "\"]" : "");
@@ -214,6 +232,7 @@ void stages_draw()
     stages[WEIGH].query = SLUICE_QUERY_AT + (uint32_t)draw_below(3);
     stages[ALARM].is_used = stages[WEIGH].is_used && one_in(2);
     stages[LATCH].is_used = one_in(3);
+    stages[PEAK].is_used = one_in(3);
     draw_fan_in();
     draw_window(&stages[TOTAL]);
     draw_window(&stages[SUM]);

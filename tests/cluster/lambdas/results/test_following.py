@@ -323,3 +323,41 @@ def count(ready, context):
     site.expect("counts", {9: 90})
     site.load("frames", {1: 10})
     site.expect("counts", {1: 10, 9: 90})
+
+
+@pytest.mark.parametrize("waits", [False, True])
+@pytest.mark.long_variants("True")
+@pytest.mark.deep
+def test_a_window_follows_another_key_that_it_reads(site, waits):
+    site.name += "w" * waits
+    pool(site.cluster, site.name, lateness="100ms")
+    site.install("cost", """
+@on_window("SITE/power/", size=0.5)
+def cost(window, context):
+    price = context.get("SITE/price", event_time=window.start_ns)
+    context.put("SITE/cost", price.decode() * sum(each.decode() for each in window.versions()), event_time=window.start_ns)
+""", *(["--wait-for", f"{site.name}/price"] if waits else []))
+    site.load("price", {0: 2, 15: 3})
+    site.load("power/pump", {5: 10, 10: 20, 20: 30})
+    site.expect("cost", {5: 20, 10: 40, 20: 90})
+    site.load("price", {8: 5})
+    site.expect("cost", {5: 20, 10: 100, 20: 90})
+    site.client.withdraw(f"{site.name}/price", PAST + 15 * SECOND, PAST + 15 * SECOND)
+    site.expect("cost", {5: 20, 10: 100, 20: 150})
+    assert "results_outdated" not in site.status("cost")
+
+
+def test_a_result_with_a_time_of_its_own_follows(site):
+    site.install("peak", """
+@on_prefix("SITE/blocks")
+def peak(block, context):
+    samples = block.decode()
+    context.put("SITE/peaks", max(samples), event_time=block.event_time + timedelta(seconds=samples.index(max(samples)) - 1))
+""")
+    site.load("blocks", {10: [1, 2, 9, 3], 20: [7, 1, 1, 1]})
+    site.expect("peaks", {11: 9, 19: 7})
+    site.load("blocks", {10: [1, 2, 2, 3]}, replace=True)
+    site.expect("peaks", {12: 3, 19: 7})
+    site.client.withdraw(f"{site.name}/blocks", PAST + 20 * SECOND, PAST + 20 * SECOND)
+    site.expect("peaks", {12: 3})
+    site.cluster.wait_for(lambda: site.value("peaks") == 3, 30)
