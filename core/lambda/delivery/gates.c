@@ -174,6 +174,19 @@ static bool is_contested(const struct lambda__event *event)
     return false;
 }
 
+/* The commit of an earlier leader's run may be all that knows of an output, where this run must look for results. A
+ * line that is held up may stay so for hours. */
+static bool awaits_outputs(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    for (const struct lambda__event *each = lambda__event_revises(event) ? feed->oldest : event;
+         each != event && lambda__event_number(each) < feed->fresh; each = each->newer)
+        if (lambda__event_inherited(each) && !lambda__event_sends(each) && !each->line->troubled &&
+            (each == each->line->runner || each->line->runner->state != LAMBDA__WAITING))
+            return true;
+    return false;
+}
+
 /* Until all nodes are upgraded, a run can neither find its earlier results nor leave newer ones current. */
 static bool awaits_upgrade(const struct lambda__event *event)
 {
@@ -185,7 +198,7 @@ static bool awaits_upgrade(const struct lambda__event *event)
 static bool held_back(struct lambda__event *event)
 {
     const struct lambda *lambda = event->lambda;
-    const uint64_t pause_ns = awaits_upgrade(event) ? UPGRADE_NS : is_contested(event) ? CONTESTED_NS : 0;
+    const uint64_t pause_ns = awaits_upgrade(event) ? UPGRADE_NS : is_contested(event) || awaits_outputs(event) ? CONTESTED_NS : 0;
     uint64_t due = 0;
     if (pause_ns != 0) {
         lambda__event_wait(event, LAMBDA__FOR_RETRY, lambda__delivery(event)->now_ns + pause_ns);
