@@ -9,9 +9,8 @@
 #include "protocol/lambda/waiting.h"
 #include "protocol/wire.h"
 
-#define ORIGIN_TAG_RUN        1U /* a lambda wrote it */
-#define ORIGIN_TAG_BACKGROUND 2U /* see RUN_ORIGIN_BACKGROUND */
-#define ORIGIN_TAG_FLAGS      UINT64_C(3)
+#define ORIGIN_TAG_RUN   1U          /* a lambda wrote it */
+#define ORIGIN_TAG_FLAGS UINT64_C(3) /* the second is set only in backups of earlier releases */
 
 /* In every shard: the ends of the unfinished backfills' ranges, as little-endian uint64_t. */
 #define BACKFILL_ENDS_KEY RESUME_PREFIX "+backfills/0"

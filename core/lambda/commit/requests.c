@@ -76,11 +76,11 @@ static bool may_total_in_variables(const struct lambda__event *event)
  * displaces those from before it. A revision replaces only its target. */
 uint64_t lambda__result_since(const struct lambda__event *event)
 {
-    const struct stored_type type = stored_type_read(lambda__event_content_type(event), event->content_type_size);
-    const uint64_t end = backfilled_to(event);
     if (!run_origin_yields(&event->outbox.origin))
         return lambda__event_revises(event) && !builds_on_earlier_runs(event) ? event->origin.time
                                                                               : event->outbox.since;
+    const struct stored_type type = stored_type_read(lambda__event_content_type(event), event->content_type_size);
+    const uint64_t end = backfilled_to(event);
     if (end != 0 || event->time <= event->item.feed->backfill_to)
         return end ?: event->item.feed->backfill_to;
     if (lambda__event_revises(event) || labels_backdated(type.labels, type.labels_size))
@@ -146,15 +146,18 @@ static enum lambda__commit_kind commit_kind_of(const struct lambda__event *event
                                                                                                 : LAMBDA__FIRST_COMMITS;
 }
 
-/* The writes of a replay or a batch with one commit need not be all of their event's, or only those. */
+/* The writes of a replay or a batch with one commit need not be all of their event's, or only those. Nor need the
+ * deletes of a repeat. */
 static uint32_t count_results(const struct lambda__event *event)
 {
-    uint32_t count = 0;
+    uint32_t count = 0, deletes = 0;
     if (event->resends || event->batch_end != 0 || atomic_load(&lambda__delivery(event)->level) < RUN_REVISIONS_LEVEL)
         return 0;
-    for (const struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next)
+    for (const struct lambda__effect *effect = event->outbox.first; effect != NULL; effect = effect->next) {
         count += effect->purpose == LAMBDA__EFFECT && !effect->trigger && (effect->if_version & RUN_RETRACTS) == 0;
-    return count;
+        deletes += effect->purpose == LAMBDA__EFFECT && effect->remove;
+    }
+    return count == deletes && lambda__event_revises(event) ? 0 : count;
 }
 
 void lambda__result_identify(struct lambda__event *event)

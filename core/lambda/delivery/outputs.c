@@ -59,9 +59,7 @@ bool lambda__outputs_adopt(const struct lambda__event *event, const char *text, 
     struct joins joins;
     bool good = !joins_read(json_object_get(unlisted, JOINS_MEMBER), &joins) ||
                 joins_cover(self->listed_joins, &joins) || joins_add(&self->unlisted_joins, &joins);
-    for (size_t i = 0; good && outputs_valid(keys) && i < json_array_size(keys); i++)
-        good = outputs_add(&self->written, json_string_value(json_array_get(keys, i)),
-                           json_string_length(json_array_get(keys, i)));
+    good = good && (!outputs_valid(keys) || outputs_add_all(&self->written, keys));
     if (json_object_get(unlisted, STAGES_MISSED) != NULL)
         atomic_store(&self->is_outdated, true);
     lambda__outputs_compare(self);

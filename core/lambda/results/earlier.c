@@ -295,14 +295,11 @@ enum sluice_status earlier__search(struct earlier *self, const char *key, uint64
     return search(self, key, time, time, out);
 }
 
-/* `out` gets only the numbers. */
-static enum sluice_status read_head(const struct earlier *self, const char *key, uint64_t at, uint64_t version,
-                                    struct lambda_object *out)
+enum sluice_status earlier__head(const struct sluice_context *context, struct lambda_call call, const char *key,
+                                 uint64_t version, struct lambda_object *out)
 {
-    struct lambda_host *host = self->context->host;
+    struct lambda_host *host = context->host;
     const struct lambda_env *env = &host->options.env;
-    struct lambda_call call = earlier__call(self->context);
-    call.at = at;
     call.without_value = true;
     *out = (struct lambda_object){};
     if (!lambda__env_enter(host))
@@ -316,7 +313,9 @@ static enum sluice_status read_head(const struct earlier *self, const char *key,
 
 enum sluice_status earlier__is_retained(const struct earlier *self, const char *key, uint64_t time, bool *out)
 {
-    const enum sluice_status status = read_head(self, key, time, 0, &(struct lambda_object){});
+    struct lambda_call call = earlier__call(self->context);
+    call.at = time;
+    const enum sluice_status status = earlier__head(self->context, call, key, 0, &(struct lambda_object){});
     *out = status != SLUICE_GONE && status != SLUICE_EPOCH_LOST;
     return !*out || status == SLUICE_NOT_FOUND || status == SLUICE_TRIGGER_POOL ? SLUICE_OK : status;
 }
@@ -369,11 +368,7 @@ static enum sluice_status outputs_of(const struct sluice_context *context, json_
     const struct lambda__outputs *known = &context->lambda->slot->outputs;
     pthread_mutex_lock(&context->host->lock);
     *out = json_deep_copy(known->listed);
-    bool good = *out != nullptr || known->listed == nullptr;
-    for (size_t i = 0; good && i < json_array_size(known->written); i++) {
-        const json_t *each = json_array_get(known->written, i);
-        good = outputs_add(out, json_string_value(each), json_string_length(each));
-    }
+    const bool good = (*out != nullptr || known->listed == nullptr) && outputs_add_all(out, known->written);
     pthread_mutex_unlock(&context->host->lock);
     return good ? SLUICE_OK : SLUICE_MEMORY;
 }
@@ -418,7 +413,7 @@ enum sluice_status earlier__model(const struct earlier *self, const char *key, s
         if (evidence_next(&reader, &item) != 1)
             return SLUICE_NOT_FOUND;
     while (item.kind != EVIDENCE_MODEL || !equals(item.key, item.key_size, key));
-    status = read_head(self, key, 0, item.version, &model);
+    status = earlier__head(self->context, earlier__call(self->context), key, item.version, &model);
     *out = (struct lambda_pin){.version = model.version, .time = model.time, .size = model.value_size};
     const bool is_gone = status == SLUICE_GONE || (status == SLUICE_OK && evidence_check(model.time) != item.check);
     return is_gone ? SLUICE_NOT_FOUND : status;

@@ -52,6 +52,9 @@ struct earlier_fate {
 
 /* For one request. A search grows with the lambda's outputs, so each request gets the time that a run has. */
 struct lambda_call earlier__call(const struct sluice_context *context);
+/* A get that gives `out` only the numbers. */
+[[nodiscard]] enum sluice_status earlier__head(const struct sluice_context *context, struct lambda_call call,
+                                               const char *key, uint64_t version, struct lambda_object *out);
 /* Adds to `events` for a version of the key, unless retention has removed that. */
 [[nodiscard]] enum sluice_status earlier__trace(struct earlier *self, uint64_t version);
 /* Fills `events` with the key's versions in that span, in pages of AUTHORS_PAGE until it has `limit`. */

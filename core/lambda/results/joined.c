@@ -25,10 +25,16 @@ bool joined__is_repeat(const struct lambda__event *event)
     return keys != nullptr;
 }
 
+bool joined__only_deletes(const struct lambda__event *event)
+{
+    json_auto_t *record = event->replays ? lambda__record_read(event->value, event->value_size) : nullptr;
+    return json_is_true(json_object_get(record, JOINS_DELETES));
+}
+
 bool joined__is_notice(const struct lambda__event *event)
 {
     json_auto_t *keys = requested_keys(event);
-    return keys != nullptr && json_array_size(keys) == 0;
+    return keys != nullptr && json_array_size(keys) == 0 && !joined__only_deletes(event);
 }
 
 uint64_t joined__again_at(const struct lambda__event *event)
@@ -109,6 +115,13 @@ static bool may_run_again(const struct sluice_context *context, const struct slu
            atomic_load(&context->host->delivery.level) >= RUN_REVISIONS_LEVEL;
 }
 
+/* The commit timestamp of the oldest event for which the run stands. */
+static uint64_t first_of(const struct lambda *lambda, const struct sluice_event *event)
+{
+    const bool has_backfilled = lambda->from_ns != 0 || lambda->background.started_ns != 0;
+    return event->object.version != 0 ? event->object.time_ns : has_backfilled ? 1 : lambda->registered_ns;
+}
+
 /* Those make the window run again by themselves. */
 static bool reads_own_window(const struct sluice_event *window, const struct lambda_query *query)
 {
@@ -127,12 +140,11 @@ void joined__note(struct sluice_context *context, const struct lambda_query *que
         return;
     const bool has_seen_later =
         wait_for_covers(lambda->options.wait_for, query->key, query->prefix) || joined__reads_anew(context, query);
-    const bool has_backfilled = lambda->from_ns != 0 || lambda->background.started_ns != 0;
     json_auto_t *keys = json_pack("[s]", query->key);
     read.keys = keys;
     read.lead_ns =
         object->object_time_ns > object->time_ns + JOINS_LEAD_NS ? object->object_time_ns - object->time_ns : 0;
-    read.first_ns = object->version != 0 ? object->time_ns : has_backfilled ? 1 : lambda->registered_ns;
+    read.first_ns = first_of(lambda, context->event);
     read.since_ns = MAX(context->call.cut_origin != 0 ? context->call.cut_time : object->time_ns,
                         has_seen_later ? joined__again_at(event) : 0);
     if (keys != nullptr)
@@ -147,6 +159,17 @@ void joined__note_result(struct sluice_context *context, const struct sluice_eve
                                       .late_ns = time - MIN(time, own.to),
                                       .first_ns = INT64_MAX,
                                       .since_ns = clock_realtime_ns()});
+}
+
+void joined__note_delete(struct sluice_context *context, const struct sluice_event *event, const char *key)
+{
+    if (context->run->event->replays || !may_run_again(context, event) || strcmp(key, event->object.key) == 0)
+        return;
+    json_auto_t *keys = json_pack("[s]", key);
+    if (keys != nullptr)
+        note(context, &(struct joins){.removed = keys,
+                                      .first_ns = first_of(context->lambda, event),
+                                      .since_ns = event->object.time_ns});
 }
 
 struct joins joined__offsets(const struct sluice_context *context)

@@ -184,6 +184,11 @@ static bool is_stored(const struct lambda__effect *effect)
     return !effect->trigger;
 }
 
+static bool is_no_delete(const struct lambda__effect *effect)
+{
+    return !effect->remove;
+}
+
 static bool is_any(const struct lambda__effect *effect)
 {
     (void)effect;
@@ -428,6 +433,10 @@ bool revision__finish(struct revision *self)
             leave_outdated(context);
             return true;
         }
+    }
+    if (self->kind == REVISION_REPEAT && joined__only_deletes(context->run->event)) {
+        drop_writes(&context->outbox, is_no_delete);
+        return true;
     }
     /* What has superseded the event may have run already, and would not take these results back. */
     if (context->run->event->overtaken && self->earlier.is_superseded && !self->skips &&

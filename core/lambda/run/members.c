@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "core/lambda/commit/commit__.h"
+#include "core/lambda/results/earlier__.h"
 #include "core/lambda/results/joined__.h"
 #include "protocol/event_time/backdated.h"
 #include "protocol/event_time/corrections.h"
@@ -65,34 +66,40 @@ static uint64_t time_ahead(const struct sluice_context *context, const char *key
     return time;
 }
 
+/* Is it the result of a newer reading than the old event, or has it been superseded since that event's cut? */
+static bool is_beyond(struct sluice_context *context, const struct sluice_event *event, const char *key,
+                      const struct lambda_object *value, uint64_t time)
+{
+    struct earlier trace = {.context = context, .key = key, .from = value->object_time};
+    if (value->object_time == value->time)
+        return false;
+    const bool is_newer = time + BACKDATED_SKEW_NS < event->object.time_ns;
+    const bool is_gone = !is_newer && context->host->options.env.authors != NULL &&
+                         earlier__trace(&trace, value->version) == SLUICE_OK && trace.is_superseded;
+    bytes_free(&trace.events);
+    return is_newer || is_gone;
+}
+
 /* A delete must also hide a value whose time is later than the event's, as one that a client has written. For an old
- * event, that is the value at its cut, unless it is the result of a newer reading. 0: unknown; the delete gets its
- * commit timestamp. */
+ * event, that is the value at its cut. 0: unknown; the delete gets its commit timestamp. */
 static uint64_t time_of_delete(struct sluice_context *context, const struct sluice_event *event,
                                const struct lambda__effect *effect, uint64_t time)
 {
-    const struct lambda_env *env = &context->host->options.env;
     const bool is_old = run_origin_is_old(&context->run->event->origin) || context->run->event->replays;
-    const struct lambda_call call = {.lambda = context->call.lambda,
-                                     .at = is_old ? context->call.at : 0,
-                                     .deadline_ns = context->call.deadline_ns,
-                                     .without_value = true};
-    struct lambda_object value = {0};
+    const struct lambda_call call = {
+        .lambda = context->call.lambda, .at = is_old ? context->call.at : 0, .deadline_ns = context->call.deadline_ns};
+    struct lambda_object value;
     if (time == WITHDRAWAL_TIME) /* the end of a withdrawal hides no reading, and so its delete hides no result */
         return time;
     if (labels_backdated(event->labels, strlen(event->labels)))
         return time;
     time = MAX(time, is_old ? 0 : time_ahead(context, effect->key));
-    if (!lambda__env_enter(context->host))
-        return 0;
-    const enum sluice_status status = env->get(env->arg, &call, effect->key, effect->key_size, 0, &value);
-    if (value.owner != NULL)
-        env->release(env->arg, value.owner);
-    lambda__env_leave(context->host);
-    const bool is_newer = is_old && value.object_time != value.time && time + BACKDATED_SKEW_NS < event->object.time_ns;
-    if (status == SLUICE_OK)
-        return value.deleted || is_newer ? time : MAX(time, value.object_time);
-    return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? time : 0;
+    const enum sluice_status status = earlier__head(context, call, effect->key, 0, &value);
+    if (status != SLUICE_OK)
+        return status == SLUICE_NOT_FOUND || status == SLUICE_GONE ? time : 0;
+    const bool hides =
+        !value.deleted && value.object_time > time && !(is_old && is_beyond(context, event, effect->key, &value, time));
+    return hides ? value.object_time : time;
 }
 
 void lambda__members_date(struct sluice_context *context)
@@ -108,6 +115,8 @@ void lambda__members_date(struct sluice_context *context)
             continue;
         if (!effect->trigger)
             joined__note_result(context, event, is_dated ? effect->object_time : time);
+        if (effect->remove && effect->flags == 0 && !effect->was_read)
+            joined__note_delete(context, event, effect->key);
         if (is_dated)
             continue;
         effect->object_time = effect->remove ? time_of_delete(context, event, effect, time) : time;

@@ -11,8 +11,7 @@ uint64_t causes__tag(uint32_t shard, const struct wire_command *command, const s
         return restored_tag(wire_restored(view));
     const struct run_place place = {shard, version->operation, version->time, version->object_time};
     const struct run_origin origin = run_origin_of(command, &place);
-    return origin_tag(origin.id) | (wire_run_of(command) != NULL ? ORIGIN_TAG_RUN : 0) |
-           (run_origin_in_background(&origin) ? ORIGIN_TAG_BACKGROUND : 0);
+    return origin_tag(origin.id) | (wire_run_of(command) != NULL ? ORIGIN_TAG_RUN : 0);
 }
 
 enum sluice_status causes__read(struct versions *versions, const struct version *version, struct entry *entry,

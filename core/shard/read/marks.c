@@ -137,3 +137,12 @@ enum sluice_status marks__changes_final(const struct replica *replica, const str
         (wire_run_of(command) != NULL && is_late_import(replica, version) && was_unawaited(replica, version, &origin));
     return status;
 }
+
+enum sluice_status marks__is_out_of_order(const struct replica *replica, const struct wire_command *command,
+                                          const struct version *version, bool *out)
+{
+    struct run_origin origin;
+    const enum sluice_status status = marks__origin(replica, &(struct host_backfill){0}, command, version, &origin);
+    *out = (run_origin_marks(&origin) & (RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_REPLACES)) != 0;
+    return status;
+}

@@ -12,5 +12,9 @@ enum sluice_status marks__origin(const struct replica *replica, const struct hos
 /* May a join that waits for the version's key have run without it? */
 [[nodiscard]] enum sluice_status marks__changes_final(const struct replica *replica, const struct wire_command *command,
                                                       const struct version *version, bool *out);
+/* May events with later times have run before it came? */
+[[nodiscard]] enum sluice_status marks__is_out_of_order(const struct replica *replica,
+                                                        const struct wire_command *command,
+                                                        const struct version *version, bool *out);
 
 #endif

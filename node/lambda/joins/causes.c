@@ -227,10 +227,10 @@ bool follower__sift(struct follower *self, struct bytes *changes)
     bool good = foreign != nullptr && self->reached != nullptr && self->own_keys != nullptr;
     for (size_t i = count; good && i-- > 0 && all[i].version != 0;) {
         bool drops = false;
-        if (json_object_get(foreign, all[i].key) == nullptr)
+        if (!all[i].of_deletes && json_object_get(foreign, all[i].key) == nullptr)
             good = is_own(self, all[i].key, all[i].version, &drops) &&
                    (drops || json_object_set_new(foreign, all[i].key, json_true()) == 0);
-        good = good && (drops || was_awaited(self, &all[i], &drops));
+        good = good && (drops || all[i].of_deletes || was_awaited(self, &all[i], &drops));
         all[i].version = 0;
         all[i].time = drops && good ? 0 : all[i].time;
     }

@@ -27,7 +27,8 @@ struct intake {
         struct intake *intake;
         struct sluice_watch *watch; /* NULL: it has ended */
         uint64_t closed_ns;         /* it has shown all changes up to this timestamp */
-    } sources[STAGES_OUTPUTS_MAX + 1];
+        bool of_deletes;            /* it watches keys that the lambda deletes */
+    } sources[2 * (STAGES_OUTPUTS_MAX + 1)];
     struct bytes changes;
     uint64_t last_ns; /* the latest timestamp that a watch has shown */
     bool has_failed;  /* a change is missing */
@@ -43,7 +44,7 @@ struct round {
 
 static size_t source_count(const struct intake *self)
 {
-    return json_array_size(self->follower->joins.keys);
+    return json_array_size(self->follower->joins.keys) + json_array_size(self->follower->joins.removed);
 }
 
 static void changes_free(struct bytes *changes)
@@ -88,18 +89,27 @@ static bool matters(const struct follower *follower, const struct sluice_object 
            !labels_have(object->labels, object->labels_size, REINSTATED_LABEL) && !was_awaited(follower, object, key);
 }
 
+/* A retraction can take a delete back. */
+static bool may_give_value(const struct sluice_object *object, struct withdrawn_range *range)
+{
+    *range = (struct withdrawn_range){object->object_time_ns, object->object_time_ns};
+    return object->late && !object->deleted && object->object_time_ns != WITHDRAWAL_TIME;
+}
+
 static void add_change(struct source *source, const struct sluice_object *object)
 {
     struct intake *self = source->intake;
     struct withdrawn_range range;
     char *key = strndup(object->key, object->key_size);
     self->last_ns = MAX(self->last_ns, object->time_ns);
-    if (key != nullptr && !matters(self->follower, object, key, &range)) {
+    if (key != nullptr &&
+        !(source->of_deletes ? may_give_value(object, &range) : matters(self->follower, object, key, &range))) {
         free(key);
         return;
     }
     if (key == nullptr ||
-        bytes_append(&self->changes, &(struct change){key, range.from, range.to, object->time_ns, object->version},
+        bytes_append(&self->changes,
+                     &(struct change){key, range.from, range.to, object->time_ns, object->version, source->of_deletes},
                      sizeof(struct change)) != SLUICE_OK) {
         free(key);
         self->has_failed = true;
@@ -132,7 +142,10 @@ static void start_watches(struct sluice_client *client, struct inner_call *call)
     char cursor[CLOCK_TEXT_BYTES], error[256];
     clock_format_rfc3339(round->closed_ns, cursor);
     for (size_t i = 0; i < source_count(self); i++) {
-        const json_t *key = json_array_get(self->follower->joins.keys, i);
+        const struct joins *joins = &self->follower->joins;
+        const json_t *joined = json_array_get(joins->keys, i);
+        const json_t *key = joined ?: json_array_get(joins->removed, i - json_array_size(joins->keys));
+        const uint32_t flags = WIRE_FLAG_FOLLOWS | (joined == nullptr ? WIRE_FLAG_OUT_OF_ORDER : 0);
         struct source *source = &self->sources[i];
         const struct sluice_watch_options options = {.kind = WIRE_PATTERN_PREFIX,
                                                      .pattern = json_string_value(key),
@@ -140,9 +153,8 @@ static void start_watches(struct sluice_client *client, struct inner_call *call)
                                                      .cursor = cursor,
                                                      .gaps = true,
                                                      .progress_ms = PROGRESS_MS};
-        *source = (struct source){.intake = self, .closed_ns = round->closed_ns};
-        if (sluice__watch_with(client, &options, WIRE_FLAG_FOLLOWS, event_came, source, &source->watch, error) !=
-            SLUICE_OK) {
+        *source = (struct source){.intake = self, .closed_ns = round->closed_ns, .of_deletes = joined == nullptr};
+        if (sluice__watch_with(client, &options, flags, event_came, source, &source->watch, error) != SLUICE_OK) {
             self->has_failed = true;
             announce(self);
         }
@@ -209,7 +221,7 @@ static void follow(struct follower *self, uint64_t *position)
     struct round round = {.intake = &intake, .closed_ns = *position};
     if (!inner_run(self->inner, start_watches, &round))
         return;
-    for (uint64_t due_ns = 0; await_news(self, &intake, round.changes.size > 0 ? due_ns : 0) &&
+    for (uint64_t due_ns = 0; await_news(self, &intake, round.changes.size > 0 ? MAX(due_ns, 1) : 0) &&
                               inner_run(self->inner, take_changes, &round) && !round.has_failed &&
                               follower__sift(self, &round.changes) &&
                               follower__repeat(self, &round.changes, &due_ns);) {
@@ -239,8 +251,8 @@ void follower__run(struct follower *self)
 {
     json_auto_t *keys = joins_watched(self->map, self->lambda);
     uint64_t position;
-    if (keys == nullptr || !joins_read(self->lambda->joins, &self->joins) ||
-        !follower__read_position(self, &position) || !pass_backfill(self, &position))
+    if (!joins_read(self->lambda->joins, &self->joins) || !follower__read_position(self, &position) ||
+        !pass_backfill(self, &position))
         return;
     json_auto_t *reached = self->reached = follower__reached(self->map, self->lambda);
     json_auto_t *own_keys = self->own_keys = json_object();

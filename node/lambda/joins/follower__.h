@@ -13,6 +13,13 @@
 
 #define FOLLOWER_CALL ((struct sluice_call){.timeout_ms = 5000, .admin = true})
 
+constexpr uint64_t FOLLOWER_CLOSE_NS = NS_PER_S; /* so short a span is not worth a request for its exact end */
+
+static inline uint64_t follower__sum(uint64_t time, uint64_t duration)
+{
+    return duration < UINT64_MAX - time ? time + duration : UINT64_MAX;
+}
+
 struct follower {
     struct inner *inner;
     atomic_bool stop;           /* what it has taken from the map has changed, or another node leads */
@@ -31,6 +38,18 @@ struct change {
     uint64_t from, to; /* inclusive */
     uint64_t time;     /* the commit timestamp */
     uint64_t version;  /* 0: its causes have been checked */
+    bool of_deletes;   /* the lambda deletes the key, which has changed at `from`; its events up to `to` are done */
+};
+
+/* The events with these event times are affected if they were committed before `time`. */
+struct span {
+    uint64_t from, to, time;
+};
+
+/* A version that counts. */
+struct neighbor {
+    uint64_t time; /* its event time; 0: there is none */
+    bool is_deleted;
 };
 
 /* --- calls.c --- */
@@ -59,6 +78,23 @@ struct json_t *follower__reached(const struct map *map, const struct map_lambda 
 bool follower__sift(struct follower *self, struct bytes *changes);
 /* A new list of the keys that a repeat reads anew. */
 bool follower__keys(struct follower *self, struct json_t **out);
+
+/* --- deletes.c --- */
+
+/* The events whose deletes are next. `*stays`: the change needs another round, once those have run. */
+bool follower__next_slice(struct follower *self, struct change *change, struct span *out, bool *stays);
+
+/* --- spans.c --- */
+
+/* By which an event's time may be ahead of its commit. */
+uint64_t follower__lead(const struct follower *self);
+/* The latest time of an event that was committed before the change. */
+uint64_t follower__present(const struct follower *self, const struct change *change);
+/* The key's nearest version beyond that event time. */
+bool follower__neighbor(struct follower *self, const char *key, uint64_t time, bool earlier, struct neighbor *out);
+/* Moves the changes to two arrays of spans, the second for deletes. Those with open spans stay unless `*opens`, which
+ * then says whether there were any. */
+bool follower__take_spans(struct follower *self, struct bytes *changes, bool *opens, struct bytes spans[2]);
 
 /* --- repeats.c --- */
 

@@ -94,13 +94,14 @@ static bool awaits_backfill(const struct map *map, const struct map_lambda *lamb
 /* Changes with what a thread takes from the map. 0: the lambda needs none now. */
 static uint64_t stamp_of(const struct map *map, const struct map_lambda *lambda)
 {
-    json_auto_t *keys =
-        lambda != nullptr && lambda->joins != nullptr && lambda->enabled ? joins_watched(map, lambda) : nullptr;
-    if (keys == nullptr || awaits_backfill(map, lambda))
+    if (lambda == nullptr || !lambda->enabled)
+        return 0;
+    json_auto_t *keys = joins_watched(map, lambda);
+    if ((keys == nullptr && json_object_get(lambda->joins, "removed") == nullptr) || awaits_backfill(map, lambda))
         return 0;
     const struct map_timing timing = follower__timing(map, lambda);
     json_auto_t *facts =
-        json_pack("[O, o?, O, I, b, I, I, I]", keys, follower__reached(map, lambda), lambda->joins,
+        json_pack("[O?, o?, O, I, b, I, I, I]", keys, follower__reached(map, lambda), lambda->joins,
                   (json_int_t)timing.lateness_ns, timing.sources != nullptr, (json_int_t)lambda->version,
                   (json_int_t)lambda->identity, (json_int_t)map->history.id);
     char *text = json_dumps(facts, JSON_COMPACT);

@@ -1,8 +1,7 @@
-/* From changed readings to the runs that may have read them:
+/* From the spans of changed readings to the runs that may have read them:
  *
- * 1. A change alters the reads up to its key's next reading. The joins' durations widen that span.
- * 2. An event in the span is affected if it was committed before the change.
- * 3. Once the lambda has run it, a request in its shard runs it again, in its key's order.
+ * 1. An event in a span is affected if it was committed before the change.
+ * 2. Once the lambda has run it, a request in its shard runs it again, in its key's order.
  *
  * A window is affected if it overlaps the span and had closed before the change. One of its events stands for it. */
 #include <inttypes.h>
@@ -26,128 +25,11 @@
 #include "protocol/lambda/withdrawn.h"
 #include "protocol/stored_type.h"
 
-constexpr uint64_t CLOSE_NS = NS_PER_S; /* so short a span is not worth a request for its exact end */
 /* The span of a key's newest reading is *open*: it reaches to the present. If old readings keep coming, as from a
  * buffer or a clock that is behind, each would repeat all later events. Open spans therefore wait for so many times as
  * long as their last round took. Meanwhile the next readings close most of them. */
 constexpr uint64_t OPEN_PAUSE_FACTOR = 9;
 constexpr size_t REQUESTS_MAX = 32; /* that a live event can find ahead of it */
-
-/* The events with these event times are affected if they were committed before `time`. */
-struct span {
-    uint64_t from, to, time;
-};
-
-static uint64_t sum(uint64_t time, uint64_t duration)
-{
-    return time + MIN(duration, UINT64_MAX - time);
-}
-
-/* By which an event's time may be ahead of its commit. */
-static uint64_t lead_of(const struct follower *self)
-{
-    return MAX(self->joins.lead_ns, JOINS_LEAD_NS);
-}
-
-/* --- Spans --- */
-
-static void start_history(struct sluice_client *client, const void *request, void *arg)
-{
-    sluice_history(client, request, follower__answered, arg);
-}
-
-/* The event time of the key's nearest reading beyond that time, or 0. */
-static bool find_neighbor(struct follower *self, const char *key, uint64_t time, bool earlier, uint64_t *out)
-{
-    struct sluice_history request = {.call = FOLLOWER_CALL,
-                                     .key = key,
-                                     .key_size = strlen(key),
-                                     .time_from_ns = earlier ? 0 : time + 1,
-                                     .time_to_ns = earlier ? time - 1 : 0,
-                                     .limit = 1,
-                                     .descending = earlier,
-                                     .by_object_time = true};
-    struct sluice_answer *answer = nullptr;
-    *out = 0;
-    if (earlier ? time <= 1 : time == UINT64_MAX)
-        return true;
-    do {
-        struct sluice_answer *before = answer;
-        request.cursor = before != nullptr ? before->cursor : nullptr;
-        answer = follower__call(self, start_history, &request);
-        sluice_answer_free(before);
-    } while (answer != nullptr && answer->object_count == 0 && answer->cursor != nullptr);
-    if (answer == nullptr)
-        return false;
-    *out = answer->object_count > 0 ? answer->objects->object_time_ns : 0;
-    sluice_answer_free(answer);
-    return true;
-}
-
-static int by_key_and_time(const void *left, const void *right)
-{
-    const struct change *a = left, *b = right;
-    return strcmp(a->key, b->key) ?: (a->from > b->from) - (a->from < b->from);
-}
-
-/* Is `later` a change of the same key just after it? */
-static bool is_close(const struct change *change, const struct change *later)
-{
-    return later != nullptr && change != nullptr && later->from > change->to && later->from - change->to <= CLOSE_NS &&
-           strcmp(change->key, later->key) == 0;
-}
-
-/* `before` and `after` are its neighbors in the round, or NULL. */
-static bool find_span(struct follower *self, const struct change *before, const struct change *change,
-                      const struct change *after, struct span *out, bool *is_open)
-{
-    const struct joins *joins = &self->joins;
-    const bool is_relative = change->from < BACKDATED_ABSOLUTE_NS && change->to < BACKDATED_ABSOLUTE_NS;
-    /* A neighbor may have taken its reading back. Its own span then follows, but only for the events before it. */
-    uint64_t previous = is_close(before, change) && before->time >= change->time ? before->from : 0;
-    uint64_t next = is_close(change, after) && after->time >= change->time ? after->from : 0;
-    if ((next == 0 && sum(change->to, CLOSE_NS) < change->time &&
-         !find_neighbor(self, change->key, change->to, false, &next)) ||
-        (previous == 0 && joins->near_ns != 0 && !is_close(before, change) &&
-         !find_neighbor(self, change->key, change->from, true, &previous)))
-        return false;
-    const uint64_t from = MAX(change->from - MIN(change->from, joins->near_ns), previous);
-    const uint64_t present = is_relative ? BACKDATED_ABSOLUTE_NS - 1 : sum(change->time, lead_of(self));
-    *out = (struct span){MAX(from - MIN(from, joins->ahead_ns), 1),
-                         next != 0 ? MIN(sum(next, joins->behind_ns), present) : present, change->time};
-    *is_open = next == 0 && !is_relative && change->to < change->time - JOINS_LEAD_NS;
-    return true;
-}
-
-/* Moves the changes to `spans`. Those with open spans stay unless `*opens`, which then says whether there were any. */
-static bool take_spans(struct follower *self, struct bytes *changes, bool *opens, struct bytes *spans)
-{
-    struct change *all = (void *)changes->data;
-    const size_t count = changes->size / sizeof(*all);
-    const bool may_open = *opens;
-    *opens = false;
-    bool *waits = calloc(count, sizeof(*waits)), good = waits != nullptr;
-    qsort(all, count, sizeof(*all), by_key_and_time);
-    for (size_t i = 0; good && i < count; i++) {
-        struct span span;
-        bool is_open = false;
-        good = find_span(self, i > 0 ? &all[i - 1] : nullptr, &all[i], i + 1 < count ? &all[i + 1] : nullptr, &span,
-                         &is_open);
-        waits[i] = is_open && !may_open;
-        if (good && !waits[i] && span.from <= span.to)
-            good = bytes_append(spans, &span, sizeof(span)) == SLUICE_OK;
-        *opens |= is_open && may_open;
-    }
-    size_t kept = 0;
-    for (size_t i = 0; good && i < count; i++)
-        if (waits[i])
-            all[kept++] = all[i];
-        else
-            free(all[i].key);
-    changes->size = good ? kept * sizeof(*all) : changes->size;
-    free(waits);
-    return good;
-}
 
 /* --- Requests --- */
 
@@ -163,7 +45,8 @@ struct requests {
     uint64_t last_ns;       /* the commit timestamp of the latest that is stored */
     uint64_t first_wait_ns; /* for the lambda's backlog, which is no cost of the round */
     json_t *keys;           /* that the repeats read anew; none if the lambda may not repeat */
-    bool is_checked;
+    bool of_deletes;        /* only those count */
+    bool is_checked, may_repeat;
     bool has_told; /* a lambda that may not repeat has got the round's one request, which it only counts */
     struct inner_call *call;
 };
@@ -226,9 +109,11 @@ static bool describe(struct follower *follower, struct request *self)
                   (json_int_t)(RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES), "labels",
                   event->labels ?: "", event->labels_size, JOINS_MEMBER, self->all->keys);
     const json_int_t time = (json_int_t)event->object_time_ns;
-    if (self->is_for_windows && json_array_size(self->all->keys) > 0 &&
+    if (self->is_for_windows && self->all->may_repeat &&
         json_object_update_new(record,
                                json_pack("{s:i, s:[I, I, i]}", "version", 0, WITHDRAWN_MEMBER, time, time, 0)) != 0)
+        return false;
+    if (self->all->of_deletes && self->all->may_repeat && json_object_set_new(record, JOINS_DELETES, json_true()) != 0)
         return false;
     self->text = json_dumps(record, JSON_COMPACT);
     return self->text != nullptr;
@@ -288,10 +173,11 @@ static bool check(struct requests *self)
         return true;
     if (!follower__await_outputs(self->follower) || !follower__has_state(self->follower, &has_state))
         return false;
-    if (has_state || !stages_follows(self->follower->lambda))
+    self->may_repeat = !has_state && stages_follows(self->follower->lambda);
+    if (!self->may_repeat)
         self->keys = json_array();
     else if (follower__keys(self->follower, &self->keys))
-        self->has_told = json_array_size(self->keys) == 0;
+        self->has_told = !self->of_deletes && json_array_size(self->keys) == 0;
     return self->is_checked = self->keys != nullptr;
 }
 
@@ -307,7 +193,7 @@ static bool flush(struct requests *self)
     good = good && check(self);
     for (size_t i = 0; good && !self->has_told && i < self->count; i++) {
         good = describe(follower, &self->items[i]);
-        self->has_told = json_array_size(self->keys) == 0;
+        self->has_told = !self->may_repeat;
     }
     while (good && !are_stored(self))
         good = inner_run(follower->inner, write_all, self) && (are_stored(self) || follower__pause(follower, NS_PER_S));
@@ -382,10 +268,12 @@ static void start_range(struct sluice_client *client, const void *request, void 
     sluice__range_where(client, &self->range, &self->filter, follower__answered, arg);
 }
 
-/* The event times of the windows that overlap the group, and that have ended by this time. */
-static struct span window_times(const struct group *group, struct window window, uint64_t ended)
+/* The event times of the windows that overlap the group, and that have ended by this time. For deletes, they begin
+ * within it, since a window that runs again for its own result might do so without end. */
+static struct span window_times(const struct group *group, struct window window, bool of_deletes, uint64_t ended)
 {
-    const uint64_t first = window_first(window, group->whole.from);
+    const uint64_t from = group->whole.from;
+    const uint64_t first = of_deletes ? window_last(window, from - 1) + window.step : window_first(window, from);
     const uint64_t last = window_last(window, MIN(group->whole.to, ended - MIN(ended, window.span)));
     return (struct span){MAX(first, 1), first <= last ? last + window.span - 1 : 0, group->whole.time};
 }
@@ -396,13 +284,13 @@ static bool find_closed(struct requests *requests, const struct group *group, st
 {
     const struct map_timing timing = follower__timing(requests->follower->map, requests->follower->lambda);
     const uint64_t time = group->whole.time;
-    const struct span early = window_times(group, window, time);
-    *out = window_times(group, window, time - MIN(time, timing.lateness_ns));
+    const struct span early = window_times(group, window, requests->of_deletes, time);
+    *out = window_times(group, window, requests->of_deletes, time - MIN(time, timing.lateness_ns));
     if (timing.sources == nullptr || early.to == out->to)
         return true;
     if (!check(requests))
         return false;
-    *out = json_array_size(requests->keys) > 0 ? early : *out;
+    *out = requests->may_repeat ? early : *out;
     return true;
 }
 
@@ -425,7 +313,8 @@ static bool repeat_watched(struct requests *requests, const struct group *group,
         watch + 1 < self->lambda->watches + self->lambda->watch_count && window_read(watch + 1, &window);
     if (has_windows && !find_closed(requests, group, window, &times))
         return false;
-    const uint64_t earliest = times.from >= BACKDATED_ABSOLUTE_NS ? times.from - MIN(times.from, lead_of(self)) : 0;
+    const uint64_t earliest =
+        times.from >= BACKDATED_ABSOLUTE_NS ? times.from - MIN(times.from, follower__lead(self)) : 0;
     struct range_request request = {.range = {.call = FOLLOWER_CALL,
                                               .prefix = watch->pattern,
                                               .prefix_size = stages_watch_start(watch),
@@ -472,7 +361,8 @@ static int by_start(const void *left, const void *right)
 static struct group first_group(const struct span *spans, size_t count)
 {
     struct group self = {.spans = spans, .whole = spans[0]};
-    for (; self.count < count && spans[self.count].from <= sum(self.whole.to, CLOSE_NS); self.count++) {
+    for (; self.count < count && spans[self.count].from <= follower__sum(self.whole.to, FOLLOWER_CLOSE_NS);
+         self.count++) {
         const struct span *each = &spans[self.count];
         self.whole.to = MAX(self.whole.to, each->to);
         self.whole.time = MAX(self.whole.time, each->time);
@@ -481,27 +371,38 @@ static struct group first_group(const struct span *spans, size_t count)
     return self;
 }
 
-bool follower__repeat(struct follower *self, struct bytes *changes, uint64_t *due_ns)
+static bool repeat_spans(struct requests *requests, const struct bytes *found)
 {
-    struct requests requests = {.follower = self};
-    struct bytes found = {};
-    const uint64_t began_ns = clock_monotonic_ns();
-    bool opens = began_ns >= *due_ns && changes->size > 0;
-    bool good = changes->size == 0 || take_spans(self, changes, &opens, &found);
-    struct span *spans = (void *)found.data;
-    const size_t count = found.size / sizeof(*spans);
+    const struct map_lambda *lambda = requests->follower->lambda;
+    struct span *spans = (void *)found->data;
+    const size_t count = found->size / sizeof(*spans);
+    bool good = true;
     if (count > 0)
         qsort(spans, count, sizeof(*spans), by_start);
-    for (size_t done = 0; good && !requests.has_told && done < count;) {
+    for (size_t done = 0; good && !requests->has_told && done < count;) {
         const struct group group = first_group(spans + done, count - done);
-        for (size_t i = 0; good && i < self->lambda->watch_count; i++)
-            good = repeat_watched(&requests, &group, &self->lambda->watches[i]);
+        for (size_t i = 0; good && i < lambda->watch_count; i++)
+            good = repeat_watched(requests, &group, &lambda->watches[i]);
         done += group.count;
     }
-    bytes_free(&found);
-    json_decref(requests.keys);
+    json_decref(requests->keys);
+    return good;
+}
+
+bool follower__repeat(struct follower *self, struct bytes *changes, uint64_t *due_ns)
+{
+    struct requests joins = {.follower = self}, deletes = {.follower = self, .of_deletes = true};
+    struct bytes found[2] = {};
+    const uint64_t began_ns = clock_monotonic_ns();
+    bool opens = began_ns >= *due_ns && changes->size > 0;
+    bool good =
+        (changes->size == 0 || follower__take_spans(self, changes, &opens, found)) && repeat_spans(&joins, &found[0]);
     const uint64_t now_ns = clock_monotonic_ns();
     if (opens)
-        *due_ns = now_ns + OPEN_PAUSE_FACTOR * (now_ns - began_ns - requests.first_wait_ns);
+        *due_ns = now_ns + OPEN_PAUSE_FACTOR * (now_ns - began_ns - joins.first_wait_ns);
+    good = good && repeat_spans(&deletes, &found[1]) &&
+           (deletes.last_ns == 0 || follower__await_events(self, deletes.last_ns));
+    bytes_free(&found[0]);
+    bytes_free(&found[1]);
     return good;
 }

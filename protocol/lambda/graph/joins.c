@@ -11,30 +11,35 @@ constexpr uint64_t TAKEN_UP_NS = UINT64_C(120000000000);
 bool joins_read(const json_t *json, struct joins *out)
 {
     json_int_t ahead, behind, near, lead = 0, early = 0, late = 0, first, since, noted;
-    json_t *keys;
-    if (json_unpack((json_t *)json, "{s:o, s:I, s:I, s:I, s?I, s?I, s?I, s:I, s:I, s:I}", "keys", &keys, "ahead_ns",
-                    &ahead, "behind_ns", &behind, "near_ns", &near, "lead_ns", &lead, "early_ns", &early, "late_ns",
-                    &late, "first_ns", &first, "since_ns", &since, "noted_ns", &noted) != 0 ||
-        !outputs_valid(keys) || (ahead | behind | near | lead | early | late | first | since | noted) < 0)
+    json_t *keys, *removed = nullptr;
+    if (json_unpack((json_t *)json, "{s:o, s?o, s:I, s:I, s:I, s?I, s?I, s?I, s:I, s:I, s:I}", "keys", &keys, "removed",
+                    &removed, "ahead_ns", &ahead, "behind_ns", &behind, "near_ns", &near, "lead_ns", &lead, "early_ns",
+                    &early, "late_ns", &late, "first_ns", &first, "since_ns", &since, "noted_ns", &noted) != 0 ||
+        !outputs_valid(keys) || (removed != nullptr && !outputs_valid(removed)) ||
+        (ahead | behind | near | lead | early | late | first | since | noted) < 0)
         return false;
-    *out = (struct joins){
-        keys,           (uint64_t)ahead, (uint64_t)behind, (uint64_t)near, (uint64_t)lead, (uint64_t)early,
-        (uint64_t)late, (uint64_t)first, (uint64_t)since,  (uint64_t)noted};
+    *out = (struct joins){keys,           removed,         (uint64_t)ahead, (uint64_t)behind, (uint64_t)near,
+                          (uint64_t)lead, (uint64_t)early, (uint64_t)late,  (uint64_t)first,  (uint64_t)since,
+                          (uint64_t)noted};
+    return true;
+}
+
+static bool cover_all(const json_t *known, const json_t *more)
+{
+    for (size_t i = 0; i < json_array_size(more); i++)
+        if (!outputs_cover(known, json_string_value(json_array_get(more, i)),
+                           json_string_length(json_array_get(more, i))))
+            return false;
     return true;
 }
 
 bool joins_cover(const json_t *json, const struct joins *more)
 {
     struct joins known;
-    bool covers = joins_read(json, &known) && more->ahead_ns <= known.ahead_ns && more->behind_ns <= known.behind_ns &&
-                  more->near_ns <= known.near_ns && more->lead_ns <= known.lead_ns &&
-                  more->early_ns <= known.early_ns && more->late_ns <= known.late_ns &&
-                  more->first_ns >= known.first_ns;
-    for (size_t i = 0; covers && i < json_array_size(more->keys); i++) {
-        const json_t *key = json_array_get(more->keys, i);
-        covers = outputs_cover(known.keys, json_string_value(key), json_string_length(key));
-    }
-    return covers;
+    return joins_read(json, &known) && more->ahead_ns <= known.ahead_ns && more->behind_ns <= known.behind_ns &&
+           more->near_ns <= known.near_ns && more->lead_ns <= known.lead_ns && more->early_ns <= known.early_ns &&
+           more->late_ns <= known.late_ns && more->first_ns >= known.first_ns && cover_all(known.keys, more->keys) &&
+           cover_all(known.removed, more->removed);
 }
 
 /* Rounded up to a power of two, so that durations which vary cause few changes of the map. */
@@ -50,19 +55,17 @@ bool joins_add(json_t **json, const struct joins *more)
     struct joins known = {.first_ns = INT64_MAX};
     const bool is_recent = joins_read(*json, &known) && known.noted_ns + TAKEN_UP_NS > more->noted_ns;
     json_auto_t *keys = known.keys != nullptr ? json_deep_copy(known.keys) : json_array();
-    for (size_t i = 0; i < json_array_size(more->keys); i++) {
-        const json_t *key = json_array_get(more->keys, i);
-        if (!outputs_add(&keys, json_string_value(key), json_string_length(key)))
-            return false;
-    }
+    json_auto_t *removed = json_deep_copy(known.removed);
+    if (!outputs_add_all(&keys, more->keys) || !outputs_add_all(&removed, more->removed))
+        return false;
     json_t *all =
-        json_pack("{s:O, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "keys", keys, "ahead_ns",
-                  longer(known.ahead_ns, more->ahead_ns), "behind_ns", longer(known.behind_ns, more->behind_ns),
-                  "near_ns", longer(known.near_ns, more->near_ns), "lead_ns", longer(known.lead_ns, more->lead_ns),
-                  "early_ns", longer(known.early_ns, more->early_ns), "late_ns", longer(known.late_ns, more->late_ns),
-                  "first_ns", (json_int_t)MIN(known.first_ns, more->first_ns), "since_ns",
-                  (json_int_t)(is_recent ? MIN(known.since_ns, more->since_ns) : more->since_ns), "noted_ns",
-                  (json_int_t)more->noted_ns);
+        json_pack("{s:O, s:O*, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "keys", keys, "removed", removed,
+                  "ahead_ns", longer(known.ahead_ns, more->ahead_ns), "behind_ns",
+                  longer(known.behind_ns, more->behind_ns), "near_ns", longer(known.near_ns, more->near_ns), "lead_ns",
+                  longer(known.lead_ns, more->lead_ns), "early_ns", longer(known.early_ns, more->early_ns), "late_ns",
+                  longer(known.late_ns, more->late_ns), "first_ns", (json_int_t)MIN(known.first_ns, more->first_ns),
+                  "since_ns", (json_int_t)(is_recent ? MIN(known.since_ns, more->since_ns) : more->since_ns),
+                  "noted_ns", (json_int_t)more->noted_ns);
     if (all == nullptr)
         return false;
     json_decref(*json);

@@ -9,11 +9,15 @@
 
 /* A request to run an event again is an object with this name below RESUME_PREFIX and the lambda's first name, in the
  * event's shard. It has the JSON of a parked event, and JOINS_MEMBER lists the keys that the run reads anew. If
- * that list is empty, the lambda only counts the event as outdated. */
+ * JOINS_DELETES is true, only the run's deletes count. Otherwise, if that list is empty, the lambda only counts the
+ * event as outdated. */
 #define JOINS_REQUEST "repeat"
+#define JOINS_DELETES "deletes"
 
 /* Of a watch: it also gets withdrawals and retractions. A record is WIRE_RECORD_LATE if it changes a final time. */
 #define WIRE_FLAG_FOLLOWS (1U << 25)
+/* With that: a record is late if its event is out of order instead, or takes another's place. */
+#define WIRE_FLAG_OUT_OF_ORDER (1U << 30)
 
 /* A join waits at most so long for a stage that has written nothing yet. */
 constexpr uint64_t JOINS_NEW_STAGE_NS = UINT64_C(600000000000);
@@ -24,7 +28,8 @@ constexpr uint64_t JOINS_LEAD_NS = UINT64_C(5000000000);
 /* The durations are the longest of any read, and count from the time of the run's event, or from the ends of its
  * window. */
 struct joins {
-    struct json_t *keys; /* as a lambda's outputs; see stages.h */
+    struct json_t *keys;    /* as a lambda's outputs; see stages.h */
+    struct json_t *removed; /* likewise, or NULL: the keys that its runs have deleted */
     uint64_t ahead_ns, behind_ns;
     uint64_t near_ns; /* the tolerance of a read of the nearest version */
     uint64_t lead_ns; /* by which the time of an event was ahead of its commit, if that is over JOINS_LEAD_NS */

@@ -84,6 +84,15 @@ bool outputs_add(json_t **outputs, const char *key, size_t size)
     return insert(*outputs, json_stringn(best, best_size));
 }
 
+bool outputs_add_all(json_t **outputs, const json_t *more)
+{
+    for (size_t i = 0; i < json_array_size(more); i++)
+        if (!outputs_add(outputs, json_string_value(json_array_get(more, i)),
+                         json_string_length(json_array_get(more, i))))
+            return false;
+    return true;
+}
+
 bool outputs_overlap(const json_t *outputs, const char *start, size_t size)
 {
     for (size_t i = 0; i < json_array_size(outputs); i++) {

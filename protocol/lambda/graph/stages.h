@@ -42,6 +42,8 @@ bool outputs_cover(const struct json_t *outputs, const char *key, size_t size);
 /* Makes `*outputs`, which may be NULL and must not be shared, cover the key. Beyond the limit, the most similar
  * entries become their common beginning. Frozen: it is part of a change of the map. False: no memory. */
 bool outputs_add(struct json_t **outputs, const char *key, size_t size) SLUICE_MUST_CHECK;
+/* The same for each entry of a list, which may be NULL. */
+bool outputs_add_all(struct json_t **outputs, const struct json_t *more) SLUICE_MUST_CHECK;
 /* Could a key that begins with these bytes be covered? */
 bool outputs_overlap(const struct json_t *outputs, const char *start, size_t size);
 bool outputs_valid(const struct json_t *outputs);

@@ -43,9 +43,9 @@ static int write_result(struct sluice_context *run, const struct sluice_lambda_w
     return 0;
 }
 
-static int remove_result(struct sluice_context *, const char *)
+static int remove_result(struct sluice_context *run, const char *key)
 {
-    return 0;
+    return write_result(run, &(struct sluice_lambda_write){.key = key});
 }
 
 static uint64_t distance(uint64_t a, uint64_t b)
@@ -171,11 +171,36 @@ static bool refuse(char *why, size_t why_size, const struct row *row, const char
     return false;
 }
 
+static bool is_delete(const struct stage *stage, const struct row *row)
+{
+    return stage->deletes && row->value == 0;
+}
+
+/* A delete of a key without a value is not stored, so a history needs only those that follow a value. Of a put and a
+ * delete with one event time, either may be the last. */
+static bool deletes_agree(const struct stage *stage, const struct rows *expected, char *why, size_t why_size)
+{
+    bool agrees = true;
+    for (const struct row *row = expected->items; agrees && row < expected->items + expected->count; row++) {
+        if (!is_delete(stage, row))
+            continue;
+        struct rows history = {};
+        struct row last = {};
+        calls_history(row->key, true, &history);
+        for (size_t i = 0; i < history.count && history.items[i].time_ns <= row->time_ns; i++)
+            last = history.items[i];
+        agrees =
+            last.value == 0 || last.time_ns == row->time_ns || refuse(why, why_size, row, "has not deleted its key");
+        rows_free(&history);
+    }
+    return agrees;
+}
+
 static bool histories_agree(const struct stage *stage, const struct rows *expected, const struct rows *store, char *why,
                             size_t why_size)
 {
     for (const struct row *row = expected->items; row < expected->items + expected->count; row++)
-        if (count_equal(store, row) < count_equal(expected, row))
+        if (!is_delete(stage, row) && count_equal(store, row) < count_equal(expected, row))
             return refuse(why, why_size, row, "is missing");
     for (const struct row *row = store->items; row < store->items + store->count; row++)
         if (is_below(row, stage->output) && count_equal(store, row) > count_equal(expected, row))
@@ -191,7 +216,6 @@ static const struct row *find(const struct rows *rows, const char *key)
     return nullptr;
 }
 
-/* A delete of a key without a value is not stored, so the reference cannot tell which deletes a history has. */
 static bool is_deleted_since(const struct row *result)
 {
     struct rows history = {};
@@ -209,6 +233,8 @@ static bool currents_agree(const struct stage *stage, const struct rows *expecte
             return refuse(why, why_size, row, "is current, but no result");
     for (const struct row *row = expected->items; row < expected->items + expected->count; row++) {
         const struct row *current = find(currents, row->key);
+        if (is_delete(stage, row))
+            continue;
         if (stage->deletes && is_deleted_since(row)) {
             if (current != nullptr)
                 return refuse(why, why_size, current, "is current, although a delete follows it");
@@ -233,6 +259,7 @@ bool reference_agrees(char *why, size_t why_size)
             continue;
         struct rows expected = compute(stage, &store);
         agrees = histories_agree(stage, &expected, &store, why, why_size) &&
+                 deletes_agree(stage, &expected, why, why_size) &&
                  currents_agree(stage, &expected, &currents, why, why_size);
         sim.totals.results += expected.count;
         rows_free(&expected);

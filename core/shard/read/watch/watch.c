@@ -158,7 +158,9 @@ __attribute__((noinline)) static enum sluice_status append_change(const struct h
 {
     struct version marked = *version;
     bool is_late = false;
-    const enum sluice_status status = marks__changes_final(reader->replica, command, version, &is_late);
+    const enum sluice_status status = ((reader->flags & WIRE_FLAG_OUT_OF_ORDER) != 0
+                                           ? marks__is_out_of_order
+                                           : marks__changes_final)(reader->replica, command, version, &is_late);
     marked.flags |= is_late ? VERSION_LATE : 0;
     return status != SLUICE_OK ? status : serve__append(body, reader->replica, &marked, reader->flags, false);
 }

@@ -57,12 +57,23 @@ def test_late_and_corrected_readings_change_the_history_of_a_deleted_key_in_ever
     expect(site, {1: 101, 2: None, 10: 110, 20: None}, both)
     site.load("raw", {10: 210}, replace=True)
     site.client.withdraw(f"{site.name}/raw", PAST + 2 * SECOND, PAST + 2 * SECOND, backfill=True)
-    expect(site, {1: 101, 10: 210, 20: None}, both)
+    expect(site, {1: 101, 3: None, 10: 210, 20: None}, both)
 
     for each in site.versions("alarm"):
         if each.time_ns >= deleted:
             assert [listed.key for listed in site.client.list(f"{site.name}/alarm", at=each.time_ns)] == []
     site.client.put(f"{site.name}/alarm", 7, if_absent=True)
+
+
+def test_a_late_alarm_ends_with_the_first_later_event_that_deletes_it(site):
+    site.install("copy", COPY, "--deletes")
+    site.load("raw", {second: 75 if second < 20 else 0 for second in range(2, 1000, 2)})
+    site.await_events("switch", 499)
+    site.load("raw", {11: 110})
+    expect(site, {11: 110, 20: None}, ("alarm", "copy"))
+    site.load("raw", {500: 120}, replace=True)
+    expect(site, {11: 110, 20: None, 500: 120, 502: None}, ("alarm", "copy"))
+    assert site.status("switch")["events"] < 520 and "results_outdated" not in site.status("switch")
 
 
 def test_a_late_delete_ends_an_old_alarm_and_leaves_the_current_one(site):
