@@ -2,14 +2,10 @@
 
 #include <string.h>
 
-#include "protocol/lambda/run.h"
 #include "protocol/text/hex.h"
 
-#define MARKS_SHIFT 24
-#define PATCHES     1U
 #define TIME_DIGITS 16U
 
-_Static_assert(((RUN_ORIGIN_MARKS >> MARKS_SHIFT) & PATCHES) == 0, "the flags share a byte");
 _Static_assert(RESULT_ORIGIN_LINE_BYTES > sizeof(struct sluice_trace), "the line cannot pass for a trace context");
 
 static bool parse_time(const char *text, uint64_t *out)
@@ -28,8 +24,6 @@ static bool parse(const char *text, struct result_origin *out)
     uint8_t flags;
     if (!hex_read(text + RESULT_ORIGIN_TEXT_BYTES - 2, &flags, sizeof(flags)))
         return false;
-    *out = (struct result_origin){.marks = (uint32_t)flags << MARKS_SHIFT & RUN_ORIGIN_MARKS,
-                                  .patches = (flags & PATCHES) != 0};
     return parse_time(text, &out->time) && parse_time(text + TIME_DIGITS, &out->object_time);
 }
 

@@ -22,8 +22,6 @@
 
 struct result_origin {
     uint64_t time, object_time;
-    uint32_t marks; /* see RUN_ORIGIN_MARKS */
-    bool patches;   /* the result was a patch */
 };
 
 /* False: the stored type has no hidden line. */
