@@ -218,6 +218,7 @@ static bool take_block(void *arg, const struct backup_block *block, const uint8_
             strcmp(self->paths[0], "-") != 0 && !backup_owner_check(&self->common, self->paths[0], self->begin);
         if (self->failed)
             return false;
+        backup_notes_take_removals(&self->notes, &self->common, self->begin, 0);
         json_auto_t *omitted = backup_lambdas_omitted(&self->lambdas);
         for (size_t i = 0; i < json_array_size(omitted); i++)
             cli_complain(&self->common, "the backup lacks %s", json_string_value(json_array_get(omitted, i)));

@@ -53,7 +53,7 @@ static bool stores_versions(const json_t *pool)
     return strcmp(backup_text(pool, "state"), "live") == 0 && strcmp(backup_text(pool, "kind"), "trigger") != 0;
 }
 
-static bool removed_by(const json_t *pool, const json_t *later)
+bool backup_removes_pool(const json_t *later, const json_t *pool)
 {
     return stores_versions(pool) && !backup_pools_alike(pool, backup_pool(later, backup_text(pool, "prefix")));
 }
@@ -61,7 +61,7 @@ static bool removed_by(const json_t *pool, const json_t *later)
 bool backup_chain_removes(const struct backup_chain *self, size_t index, const json_t *pool)
 {
     for (size_t i = index + 1; i < self->length; i++)
-        if (removed_by(pool, self->links[i]->begin))
+        if (backup_removes_pool(self->links[i]->begin, pool))
             return true;
     return false;
 }
@@ -209,7 +209,7 @@ static bool pools_continue(const struct backup_chain *self, bool foreseen)
     bool inside = self->at != 0 && self->at < backup_time(self->file.begin, "at_ns");
     json_array_foreach(backup_pools(self->previous), i, pool)
     {
-        if (!removed_by(pool, self->file.begin) || (foreseen && !inside))
+        if (!backup_removes_pool(self->file.begin, pool) || (foreseen && !inside))
             continue;
         cli_complain(self->common, "%s: the pool \"%s\" was removed at an unknown time after the backup of %s; %s",
                      self->file.path, backup_text(pool, "prefix"), backup_text(self->previous, "at"),
@@ -450,6 +450,8 @@ uint64_t backup_chain_check(struct backup_chain *chain, bool lambdas, struct bac
     for (size_t i = 1; more == 1 && i < self.length; i++)
         more = follow_keys(&self, i) ? 1 : -1;
     while (more == 1 && (more = backup_chain_next(&self)) == 1) {
+        if (file->block.kind == BACKUP_BEGIN && notes != NULL)
+            backup_notes_take_removals(notes, self.common, file->begin, 0);
         if (file->block.kind == BACKUP_BEGIN)
             backup_lambdas_start(&found, file->begin);
         else if (notes != NULL && backup_chain_note(&self) != NULL)

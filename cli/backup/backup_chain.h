@@ -60,6 +60,8 @@ json_t *backup_pool(const json_t *begin, const char *prefix);
 const json_t *backup_of_pool(const json_t *pools, const char *key, size_t size);
 /* Do two pools have the same kind, number of shards and affinity, which cannot change? */
 bool backup_pools_alike(const json_t *pool, const json_t *other);
+/* Does a later BEGIN document lack this pool, which stores versions? */
+bool backup_removes_pool(const json_t *later, const json_t *pool);
 /* Was this pool of link `index` removed before the time to which the chain is restored? */
 bool backup_chain_removes(const struct backup_chain *self, size_t index, const json_t *pool);
 

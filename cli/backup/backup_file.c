@@ -358,6 +358,17 @@ size_t backup_links_follow(const struct backup_link *links, size_t count, size_t
     return follow(links, count, last, out, &broken);
 }
 
+size_t backup_links_before(const struct backup_link *links, size_t count, const struct backup_link *next, uint64_t at,
+                           const struct backup_link **out)
+{
+    size_t length = 0;
+    for (size_t last = count; length == 0 && last-- > 0;)
+        if (links[last].at <= at && links[last].image == next->image &&
+            backup_time(links[last].begin, "history") == backup_time(next->begin, "history"))
+            length = backup_links_follow(links, count, last, out);
+    return length;
+}
+
 size_t backup_links_choose(const struct cli_common *common, const struct backup_link *links, size_t count, uint64_t at,
                            const struct backup_link ***out)
 {

@@ -64,6 +64,9 @@ bool backup_is_absent(const char *path);
 void backup_links_free(struct backup_link *links, size_t count);
 /* The chain that ends with links[last], oldest first, into `out`, which has room for `count`. 0: one is missing. */
 size_t backup_links_follow(const struct backup_link *links, size_t count, size_t last, const struct backup_link **out);
+/* The same for the latest chain up to `at` that has the history and the kind of `next`. 0: there is none. */
+size_t backup_links_before(const struct backup_link *links, size_t count, const struct backup_link *next, uint64_t at,
+                           const struct backup_link **out);
 /* The backups that have to be restored for `at` (0: the latest there is), in their order; the array is on the heap.
  * 0 after a complaint: nothing reaches it, or one is missing between. */
 size_t backup_links_choose(const struct cli_common *common, const struct backup_link *links, size_t count, uint64_t at,

@@ -3,6 +3,9 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/backup/backup_chain.h"
+#include "protocol/backup/removals.h"
+
 bool backup_note_is(const json_t *note, const char *kind)
 {
     return strcmp(backup_text(note, "note"), kind) == 0;
@@ -21,6 +24,17 @@ static void say_once(struct backup_notes *self, const struct cli_common *common,
     bytes_free(&message);
 }
 
+/* `is_restored`: the pool is there, and must not pass for complete. False: it was known to be incomplete. */
+static bool note_incomplete(struct backup_notes *self, const char *pool, bool is_restored)
+{
+    const bool is_new = json_object_get(self->incomplete, pool) == NULL;
+    if (self->incomplete == NULL)
+        self->incomplete = cli_must(json_object());
+    if (is_new || is_restored)
+        json_object_set_new(self->incomplete, pool, json_boolean(is_restored));
+    return is_new;
+}
+
 void backup_notes_take(struct backup_notes *self, const struct cli_common *common, const json_t *note, uint64_t at)
 {
     if (backup_note_is(note, "unreadable")) {
@@ -31,9 +45,7 @@ void backup_notes_take(struct backup_notes *self, const struct cli_common *commo
         cli_complain(common, "%s%s of \"%s\" is not in the backup: its value was corrupt on all replicas",
                      version[0] != '\0' ? "version " : "a version", version, backup_text(note, "key"));
     } else if (backup_note_is(note, "incomplete") || (at != 0 && at < backup_time(note, "until_ns"))) {
-        if (self->incomplete == NULL)
-            self->incomplete = cli_must(json_object());
-        json_object_set_new(self->incomplete, backup_text(note, "pool"), json_true());
+        (void)note_incomplete(self, backup_text(note, "pool"), true);
         say_once(self, common, note, "may lack objects of that time: their versions were gone before the backup");
     } else if (backup_note_is(note, "lost")) {
         say_once(self, common, note, "lost its memory during the backup, which lacks some or all of its objects");
@@ -60,6 +72,49 @@ void backup_notes_take_end(struct backup_notes *self, const struct cli_common *c
     if (unnamed > 0)
         cli_complain(common, "the backup of %s lacks %llu%s value%s that no replica could read", backup_text(end, "at"),
                      (unsigned long long)unnamed, unnamed < lost ? " more" : "", unnamed == 1 ? "" : "s");
+}
+
+void backup_notes_take_removals(struct backup_notes *self, const struct cli_common *common, const json_t *begin,
+                                uint64_t at)
+{
+    json_t *revived = json_object_get(json_object_get(begin, "content"), IMAGE_REVIVED);
+    json_t *removals = json_object_get(json_object_get(begin, "content"), REMOVALS_MEMBER);
+    const uint64_t time = MIN(at != 0 ? at : UINT64_MAX, backup_time(begin, "at_ns"));
+    for (void *each = json_object_iter(revived); each != NULL; each = json_object_iter_next(revived, each)) {
+        const char *pool = json_object_iter_key(each);
+        (void)note_incomplete(self, pool, true);
+        cli_complain(common,
+                     "the pool \"%s\" was removed after that time, so it comes from the backup of %s; it may lack the "
+                     "writes and deletes since that backup, and its waiting events",
+                     pool, backup_text(revived, pool));
+    }
+    for (void *each = json_object_iter(removals); each != NULL; each = json_object_iter_next(removals, each)) {
+        const char *pool = json_object_iter_key(each);
+        if (backup_time(removals, pool) <= time || !note_incomplete(self, pool, false))
+            continue;
+        if (pool[0] == '\0')
+            cli_complain(common, "more pools were removed after that time than the store can name, and may be missing");
+        else
+            cli_complain(common,
+                         "the pool \"%s\" was removed after that time, so the backup of %s lacks any objects that it "
+                         "had then",
+                         pool, backup_text(begin, "at"));
+    }
+}
+
+void backup_notes_compare_pools(struct backup_notes *self, const struct cli_common *common, const json_t *previous,
+                                const json_t *begin)
+{
+    if (json_object_get(json_object_get(begin, "content"), REMOVALS_MEMBER) != NULL)
+        return;
+    for (size_t i = 0; i < json_array_size(backup_pools(previous)); i++) {
+        const json_t *pool = json_array_get(backup_pools(previous), i);
+        if (backup_removes_pool(begin, pool) && note_incomplete(self, backup_text(pool, "prefix"), false))
+            cli_complain(common,
+                         "the pool \"%s\" was removed at an unknown time after the backup of %s, and is left out; "
+                         "that backup has it",
+                         backup_text(pool, "prefix"), backup_text(previous, "at"));
+    }
 }
 
 int backup_notes_verdict(const struct backup_notes *self, const struct cli_common *common, const char *what)

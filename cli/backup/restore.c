@@ -335,6 +335,8 @@ static int take_begin(struct restore *self, const json_t *original)
     json_array_append_new(self->begins, begin);
     if (code == CLI_OK && !self->known && !self->only_lambdas)
         code = begin_site(self, self->begins);
+    if (!self->only_lambdas || self->finishing)
+        backup_notes_take_removals(&self->notes, &self->common, begin, self->at);
     if (!json_equal(begin, original))
         restore_site_omit(&self->site, "the selectors of pools and lambdas: --no-selectors");
     backup_lambdas_free(&self->earlier);
@@ -639,12 +641,20 @@ static int restore_files(struct restore *self, char *const *paths, size_t path_c
         restore_site_know(&self->site, backup_owner_latest_beside(chain[0]),
                           until(self, chain[self->chain.length - 1]->at));
     self->chain.links = chain;
+    const struct backup_link **before = cli_must(calloc(count + 1, sizeof(*before)));
+    const bool is_before_full = self->chain.length == 1 && self->at != 0 && self->at < chain[0]->at;
+    const size_t length =
+        is_before_full && !self->only_lambdas ? backup_links_before(links, count, chain[0], self->at, before) : 0;
+    if (length > 0 && !chain[0]->image)
+        backup_notes_compare_pools(&self->notes, &self->common, before[length - 1]->begin, chain[0]->begin);
+    self->images.before = (struct backup_links){before, length};
     if (self->chain.length > 0 && chain[0]->image)
         code = restore_images_in_files(&self->images, chain, self->chain.length);
     else if (self->chain.length > 0 && (self->last_at = backup_chain_check(&self->chain, false, NULL)) != 0)
         code = restore(self);
     else
         cli_complain(&self->common, "nothing was restored");
+    free(before);
     free(chain);
     backup_links_free(links, count);
     return code;

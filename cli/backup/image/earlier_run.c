@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/backup/backup_chain.h"
 #include "cli/backup/image/load.h"
 #include "cli/common/http.h"
 
@@ -92,7 +93,8 @@ static bool is_outdated(struct listing *images, const json_t *own, uint64_t at)
            (json_is_true(json_object_get(first, "deleted")) && version_of(first) > version_of(own));
 }
 
-int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked, uint64_t image_ns, uint64_t at)
+int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked,
+                      const struct earlier_run_scope *scope)
 {
     struct listing target = {.store = store};
     struct listing images = {.store = unpacked};
@@ -100,14 +102,16 @@ int earlier_run_check(const struct cli_common *store, const struct cli_common *u
     bool good = true;
     while (good && (own = listing_next(&target)) != NULL) {
         const char *key = backup_text(own, "key");
-        if (backup_time(own, "time_ns") > image_ns)
+        if (backup_time(own, "time_ns") > scope->image_ns)
             continue; /* it is no restored version, and the store decides about it */
+        if (json_is_true(backup_of_pool(scope->revived, key, strlen(key))) != scope->has_revived)
+            continue;
         while (strcmp(backup_text(kept, "key"), key) < 0 && (kept = listing_next(&images)) != NULL)
             continue;
         if (strcmp(backup_text(kept, "key"), key) != 0)
             good = json_is_true(json_object_get(own, "deleted"));
         else
-            good = version_of(kept) == version_of(own) || !is_outdated(&images, own, at);
+            good = version_of(kept) == version_of(own) || !is_outdated(&images, own, scope->at);
     }
     if (!good && images.code == CLI_OK)
         cli_complain(store, "the store has \"%s\", which the backup lacks or has purged; restore into an empty store",

@@ -10,9 +10,16 @@ int earlier_run_is_possible(const struct cli_common *store, bool *out, uint64_t 
 /* Versions cannot be added to the shards of an image. So this replaces them with the image of an empty store, from the
  * file `empty`. It leaves a store alone that has anything but what the chain with the ID `first` has brought. */
 int earlier_run_discard(const struct cli_common *store, const char *first, const char *empty);
-/* Versions are only added, so this fails if the store has a restored key that `unpacked`, which has the images up to
- * `image_ns`, has lost or purged since. `at` is the time to restore, or 0. */
-int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked, uint64_t image_ns,
-                      uint64_t at);
+
+struct earlier_run_scope {
+    uint64_t image_ns;     /* of the last image */
+    uint64_t at;           /* the time to restore, or 0 */
+    const json_t *revived; /* see image_removed_find */
+    bool has_revived;      /* check the keys of the revived pools, instead of all others */
+};
+/* Versions are only added, so this fails if the store has a restored key that the images in `unpacked` have lost or
+ * purged since. */
+int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked,
+                      const struct earlier_run_scope *scope);
 
 #endif

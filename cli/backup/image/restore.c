@@ -73,7 +73,8 @@ static int extract_versions(struct restore_images *self, const struct image_chai
                                              .at = self->site->at,
                                              .objects = !self->only_lambdas,
                                              .lambdas = !self->no_lambdas,
-                                             .skip_backlog = self->skip_backlog};
+                                             .skip_backlog = self->skip_backlog,
+                                             .before = self->before};
     const int code = image_versions_extract(&self->versions, chain);
     return code == CLI_OK ? code : refused(self, code);
 }

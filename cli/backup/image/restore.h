@@ -9,6 +9,7 @@
 struct restore_images {
     struct restore_site *site; /* has the store, the time and the other options */
     bool no_lambdas, only_lambdas, no_selectors, skip_backlog;
+    struct backup_links before; /* see image_versions */
 
     /* If the store needs versions, a call that succeeds has only set `versions.copy`, which the caller restores. */
     struct image_versions versions;

@@ -11,9 +11,11 @@
 #include "cli/backup/image/backlog.h"
 #include "cli/backup/image/earlier_run.h"
 #include "cli/backup/image/load.h"
+#include "cli/backup/image/removed.h"
 #include "cli/common/http.h"
 #include "cli/common/temporary.h"
 #include "core/base/clock.h"
+#include "protocol/backup/removals.h"
 #include "protocol/map/takeover.h"
 
 #define SILENCE_SECONDS 600
@@ -21,7 +23,7 @@
 /* A copy of versions on its way from the temporary store into a file. */
 struct download {
     const struct cli_common *common;
-    const json_t *map; /* the image's */
+    const json_t *facts; /* the image's */
     const struct image_chain *chain;
     uint8_t id[BACKUP_ID_BYTES];
     FILE *out;
@@ -102,7 +104,8 @@ static bool take_block(void *arg, const struct backup_block *block, const uint8_
     json_auto_t *begin = cli_must(json_loadb((const char *)body, block->body_size, 0, NULL));
     backup_id_text(self->id, id);
     (void)json_object_set_new(begin, "id", json_string(id));
-    add_selectors(json_object_get(begin, "content"), self->map);
+    add_selectors(json_object_get(begin, "content"), json_object_get(self->facts, "map"));
+    (void)json_object_set_new(json_object_get(begin, "content"), REMOVALS_MEMBER, image_removals(self->facts));
     (void)json_object_set_new(begin, "image_quotas", quotas_of(self->chain));
     backup_lambdas_start(&self->lambdas, begin);
     char *text = cli_must(json_dumps(begin, JSON_COMPACT));
@@ -157,20 +160,17 @@ static int fill_store(const struct cli_common *store, const struct image_chain *
 }
 
 /* Makes a copy as of the chain's first `length` images, and leaves the store running. Its clock starts at `now_ns`, or
- * at the images' time if that is later. `empty`, unless NULL, gets the image of the store before the copy.
- * `uploaded_ns` gets the time of the newest lambda. */
+ * at the images' time if that is later. `path` is `copy` or `earlier`. `empty`, unless NULL, gets the image of the
+ * store before the copy. `uploaded_ns` gets the time of the newest lambda. */
 static int copy_images(struct image_versions *self, const struct image_chain *chain, size_t length, uint64_t now_ns,
-                       const char *empty, uint64_t *uploaded_ns)
+                       const char *path, const char *empty, uint64_t *uploaded_ns)
 {
     const json_t *facts = chain->images[length - 1].facts;
-    const bool is_last = length == chain->length;
+    const bool is_last = path == self->copy;
     const bool between = self->at != 0 && self->at < backup_time(facts, "at_ns");
-    const bool history = is_last ? self->objects || between : self->overlap.is_needed;
-    struct download copy = {.common = &self->scratch->store,
-                            .map = json_object_get(facts, "map"),
-                            .chain = chain,
-                            .at = self->at,
-                            .progress.verb = "copied"};
+    const bool history = is_last ? self->objects || between : self->overlap.is_needed || self->revived != NULL;
+    struct download copy = {
+        .common = &self->scratch->store, .facts = facts, .chain = chain, .at = self->at, .progress.verb = "copied"};
     struct bytes query = {0};
     memcpy(copy.id, chain->images[0].first.data + offsetof(struct backup_block, id), sizeof(copy.id));
     cli_must_status(bytes_printf(&query, "/v1/backup?image=false&history=%s&lambdas=%s", history ? "true" : "false",
@@ -186,7 +186,7 @@ static int copy_images(struct image_versions *self, const struct image_chain *ch
         code = image_backlog_fetch(copy.common, self->at, &self->backlog);
     copy.backlog = is_last && between ? self->backlog : NULL;
     if (code == CLI_OK) {
-        code = download(&copy, is_last ? self->copy : self->earlier, cli_text(&query), on_data);
+        code = download(&copy, path, cli_text(&query), on_data);
         backup_progress(&copy.progress, true);
     }
     if (code != CLI_OK)
@@ -224,68 +224,124 @@ static bool is_between(const struct image_versions *self, const struct image_cha
     return self->at != 0 && self->at < backup_time(image_chain_last(chain), "at_ns") && chain->length > 1;
 }
 
+/* The temporary store has the earlier image if `has_revived`, and else the last one. */
+static int check_earlier_run(const struct image_versions *self, const json_t *last, bool has_revived)
+{
+    const struct earlier_run_scope scope = {
+        .image_ns = backup_time(last, "at_ns"), .at = self->at, .revived = self->revived, .has_revived = has_revived};
+    return self->continues ? earlier_run_check(self->common, &self->scratch->store, &scope) : CLI_OK;
+}
+
 static int copy_chain(struct image_versions *self, const struct image_chain *chain, uint64_t *uploaded_ns)
 {
-    bool continues = false;
     uint64_t target_ns = 0;
-    int code = self->objects ? earlier_run_is_possible(self->common, &continues, &target_ns) : CLI_OK;
+    int code = self->objects ? earlier_run_is_possible(self->common, &self->continues, &target_ns) : CLI_OK;
+    const bool continues = self->continues;
     char *empty = continues ? scratch_path(self->scratch, self->common, "empty.sluice") : NULL;
     /* The target refuses an image from its own future, and this machine's clock may be ahead. */
     if (code == CLI_OK)
-        code = copy_images(self, chain, chain->length, continues ? target_ns : clock_realtime_ns(), empty, uploaded_ns);
+        code = copy_images(self, chain, chain->length, continues ? target_ns : clock_realtime_ns(), self->copy, empty,
+                           uploaded_ns);
     if (code == CLI_OK && self->lambdas && is_between(self, chain))
         compare_lambdas(self, chain, *uploaded_ns);
     if (code == CLI_OK && self->objects && !self->skip_backlog)
         code = image_backlog_check(self->common, self->backlog);
     if (code == CLI_OK && continues)
         code = earlier_run_discard(self->common, backup_text(chain->images[0].facts, "id"), empty);
-    if (code == CLI_OK && continues)
-        code = earlier_run_check(self->common, &self->scratch->store, backup_time(image_chain_last(chain), "at_ns"),
-                                 self->at);
+    if (code == CLI_OK)
+        code = check_earlier_run(self, image_chain_last(chain), false);
     scratch_stop_store(self->scratch);
     free(empty);
     return code;
 }
 
-/* An image has only the pools that exist at its time. */
-static bool pools_differ(const struct image_versions *self, const json_t *earlier, const json_t *last)
+static const json_t *pools_of(const json_t *facts)
 {
-    const json_t *before = json_object_get(json_object_get(earlier, "map"), "pools");
-    const json_t *after = json_object_get(json_object_get(last, "map"), "pools");
-    for (size_t i = 0; self->objects && i < json_array_size(before); i++) {
-        const json_t *pool = json_array_get(before, i), *later = backup_site_find(after, "prefix", pool);
-        if (strcmp(backup_text(pool, "state"), "live") == 0 &&
-            (!backup_pools_alike(pool, later) || strcmp(backup_text(later, "state"), "live") != 0))
-            cli_complain(self->common,
-                         "the pool \"%s\" was removed before the next backup, so its objects are left out; --at %s "
-                         "restores them",
-                         backup_text(pool, "prefix"), backup_text(earlier, "at"));
-    }
-    return !json_equal(before, after);
+    return json_object_get(json_object_get(facts, "map"), "pools");
 }
 
-int image_versions_extract(struct image_versions *self, const struct image_chain *chain)
+/* The map does not record when these were removed. They have no objects. */
+static void name_removed_triggers(const struct image_versions *self, const json_t *earlier, const json_t *last)
+{
+    for (size_t i = 0; i < json_array_size(pools_of(earlier)); i++) {
+        const json_t *pool = json_array_get(pools_of(earlier), i);
+        if (strcmp(backup_text(pool, "kind"), "trigger") == 0 &&
+            strcmp(backup_text(backup_site_find(pools_of(last), "prefix", pool), "kind"), "trigger") != 0)
+            cli_complain(self->common,
+                         "the trigger pool \"%s\" was removed at an unknown time after the backup of %s; create it "
+                         "again if you need it",
+                         backup_text(pool, "prefix"), backup_text(earlier, "at"));
+    }
+}
+
+static int revive_pools(struct image_versions *self)
+{
+    char *later = self->copy;
+    self->copy = scratch_path(self->scratch, self->common, "merged.sluice");
+    const bool good = image_removed_merge(self->common, self->revived, self->earlier, later, self->copy);
+    (void)remove(later);
+    free(later);
+    return good ? CLI_OK : CLI_ERROR;
+}
+
+/* The image before the time to restore is the last of the chain's first `length`. */
+static int copy_earlier(struct image_versions *self, const struct image_chain *chain, size_t length, const json_t *last)
+{
+    uint64_t uploaded_ns = 0;
+    self->earlier = scratch_path(self->scratch, self->common, "earlier.sluice");
+    int code = copy_images(self, chain, length, clock_realtime_ns(), self->earlier, NULL, &uploaded_ns);
+    if (code == CLI_OK && self->revived != NULL)
+        code = check_earlier_run(self, last, true);
+    scratch_stop_store(self->scratch);
+    return code == CLI_OK && self->revived != NULL ? revive_pools(self) : code;
+}
+
+static int extract_between(struct image_versions *self, const struct image_chain *chain)
 {
     const json_t *last = image_chain_last(chain);
-    uint64_t uploaded_ns = 0;
-    self->copy = scratch_path(self->scratch, self->common, "versions.sluice");
-    if (self->copy == NULL)
-        return CLI_ERROR;
-    int code = copy_chain(self, chain, &uploaded_ns);
-    if (code != CLI_OK || !is_between(self, chain))
-        return code;
     const json_t *previous = chain->images[chain->length - 2].facts;
+    uint64_t uploaded_ns = 0;
+    if (self->objects) {
+        name_removed_triggers(self, previous, last);
+        self->revived = image_removed_find(previous, last, self->at);
+    }
+    const int code = copy_chain(self, chain, &uploaded_ns);
+    if (code != CLI_OK)
+        return code;
     self->overlap = (struct image_overlap){.common = self->common, .at = self->at};
     if (self->objects && image_overlap_find(&self->overlap, self->copy, previous, last) != CLI_OK)
         return CLI_ERROR;
     /* A lambda or a policy from after that time may be the mistake that is being undone. */
-    if (!pools_differ(self, previous, last) && uploaded_ns <= self->at && !self->lacks_lambda &&
+    if (json_equal(pools_of(previous), pools_of(last)) && uploaded_ns <= self->at && !self->lacks_lambda &&
         !self->overlap.is_needed)
         return CLI_OK;
-    self->earlier = scratch_path(self->scratch, self->common, "earlier.sluice");
-    code = copy_images(self, chain, chain->length - 1, clock_realtime_ns(), NULL, &uploaded_ns);
-    scratch_stop_store(self->scratch);
+    return copy_earlier(self, chain, chain->length - 1, last);
+}
+
+/* The previous chain gives only removed pools. If it cannot be read, the restore names them. */
+static int extract_from_last(struct image_versions *self, const struct image_chain *chain)
+{
+    const json_t *last = image_chain_last(chain);
+    struct image_chain before = {0};
+    uint64_t uploaded_ns = 0;
+    if (self->before.count > 0 && image_removes_after(last, self->at) &&
+        image_chain_read(&before, self->common, self->before.items, self->before.count, 0))
+        self->revived = image_removed_find(image_chain_last(&before), last, self->at);
+    int code = copy_chain(self, chain, &uploaded_ns);
+    if (code == CLI_OK && self->revived != NULL)
+        code = copy_earlier(self, &before, before.length, last);
+    free(self->earlier);
+    self->earlier = NULL;
+    image_chain_free(&before);
     return code;
+}
+
+int image_versions_extract(struct image_versions *self, const struct image_chain *chain)
+{
+    self->copy = scratch_path(self->scratch, self->common, "versions.sluice");
+    if (self->copy == NULL)
+        return CLI_ERROR;
+    return is_between(self, chain) ? extract_between(self, chain) : extract_from_last(self, chain);
 }
 
 void image_versions_free(struct image_versions *self)
@@ -293,5 +349,6 @@ void image_versions_free(struct image_versions *self)
     free(self->copy);
     free(self->earlier);
     json_decref(self->backlog);
+    json_decref(self->revived);
     image_overlap_free(&self->overlap);
 }

@@ -7,13 +7,19 @@
 #include "cli/backup/image/overlap.h"
 #include "cli/backup/image/scratch.h"
 
+struct backup_links {
+    const struct backup_link *const *items; /* oldest first */
+    size_t count;
+};
+
 /* Set the first members and zero the rest. */
 struct image_versions {
     const struct cli_common *common;
     struct scratch *scratch;
     uint64_t at; /* the time to restore; 0: that of the last image */
     bool objects, lambdas;
-    bool skip_backlog; /* go on without the waiting events that cannot be restored */
+    bool skip_backlog;          /* go on without the waiting events that cannot be restored */
+    struct backup_links before; /* if `at` is before a full image: the previous chain, which may have removed pools */
 
     json_t *backlog; /* see backlog.h; NULL without `lambdas` */
 
@@ -23,6 +29,8 @@ struct image_versions {
 
     bool lacks_lambda; /* the last image lacks a lambda of the one before, which may have been removed after `at` */
     struct image_overlap overlap;
+    json_t *revived; /* see image_removed_find */
+    bool continues;  /* the store may have an earlier run of this restore */
 };
 
 /* Returns an exit code. */

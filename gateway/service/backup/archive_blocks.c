@@ -4,6 +4,7 @@
 
 #include "client/admin/mirror.h"
 #include "gateway/service/backup/archive__.h"
+#include "protocol/backup/removals.h"
 #include "protocol/backup/restored_losses.h"
 #include "protocol/backup/restored_order.h"
 #include "protocol/event_time/backdated.h"
@@ -154,6 +155,10 @@ static void put_content(const struct archive_writer *self, const char *pools, st
     bool good = self->definitions == NULL || json_object_update(content, self->definitions) == 0;
     good = good && json_object_set(content, "origin", self->origin) == 0;
     good = good && separate_shared_pools(sluice__map(self->client), content);
+    /* A backup of the present may as well have begun after a concurrent removal. */
+    const uint64_t until_ns = self->plan.past ? UINT64_MAX : self->plan.at;
+    good =
+        good && json_object_set_new(content, REMOVALS_MEMBER, removals_json(sluice__map(self->client), until_ns)) == 0;
     good = good && (self->lost_keys == NULL || json_object_set(content, "lost_keys", self->lost_keys) == 0);
     char *text = good && archive__describe_site(self, content) ? json_dumps(content, JSON_COMPACT) : NULL;
     if (text != NULL)

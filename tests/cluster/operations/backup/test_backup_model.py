@@ -33,6 +33,8 @@ class Backup:
     versions: dict
     pools: dict
     created: dict
+    removals: list
+    image: bool
 
 
 def state(versions, at):
@@ -47,6 +49,8 @@ class Site:
         self.versions, self.backups = {}, []
         self.pools = self.store.pools()
         self.created = {}  # when each pool was
+        self.removals = []  # of pools with versions: the prefix, and the latest time before the removal
+        self.latest = 0  # of a write or a backup
         self.broken = False  # the store was restored since the last backup
         self.removed = False  # a pool was, which only a chain of images outlasts
         self.image = False  # the last backup is one
@@ -69,6 +73,7 @@ class Site:
             value = f"{self.draw.getrandbits(32):x}"
             written = self.store.put(key, value)
         history.append(Version(int(written["time_ns"]), written["version"], value))
+        self.latest = history[-1].time
 
     def put_pool(self):
         prefix = self.draw.choice(["", *PREFIXES])
@@ -94,7 +99,9 @@ class Site:
         elif prefix and not any(pool.get("shared") and self.pool_of(inner) == prefix for inner, pool in self.pools.items()):
             assert self.store.client.call("DELETE", f"/v1/pools/{prefix}?force=true").status == 200
             self.versions = {key: history for key, history in self.versions.items() if self.pool_of(key) != prefix}
-            self.removed |= self.pools.pop(prefix)["kind"] != "trigger"
+            if self.pools.pop(prefix)["kind"] != "trigger":
+                self.removed = True
+                self.removals.append((prefix, self.latest))
 
     def let_retention_work(self):
         if self.lossy:
@@ -120,9 +127,10 @@ class Site:
         chain = [*self.backups[-1].chain, self.backups[-1]] if kind == "since" else []
         start = chain[0].start if chain else int(manifest.get("cut_ns", 0))
         versions, pools = copy.deepcopy((self.versions, self.pools))
-        self.backups.append(Backup(int(manifest["at_ns"]), start, file, chain, versions, pools, dict(self.created)))
         self.broken = self.removed = False
         self.image = self.image if kind == "since" else kind == "image"
+        self.latest = int(manifest["at_ns"])
+        self.backups.append(Backup(self.latest, start, file, chain, versions, pools, dict(self.created), list(self.removals), self.image))
         self.counts[kind] += 1
         self.store.works("backup", "--verify", self.folder)
 
@@ -146,22 +154,30 @@ class Site:
         else:
             done = target.run("restore", "--at", at, *files)
         lacking = {name.strip("/") for name in re.findall(r'pool "(.*)" may lack', done.stderr.decode())}
-        assert done.returncode == (3 if lacking else 0) and not (lacking and (at == backup.at or not self.lossy)), done.stderr
-        self.compare(target, backup, at, lacking)
+        backup = next(each for each in [*backup.chain, backup] if at <= each.at)
+        removed = {prefix for prefix, before in backup.removals if at <= before and at < backup.at}
+        assert set(re.findall(r'pool "(.*)" was removed after that time', done.stderr.decode())) == removed, done.stderr
+        assert done.returncode == (3 if lacking or removed else 0) and not (lacking and (at == backup.at or not self.lossy)), done.stderr
+        self.compare(target, backup, at, lacking, removed)
+        self.counts["removed"] += len(removed)
         self.counts["restores"] += 1
         if not succeeds:
             assert b"the backups of another store" in target.run("backup", self.folder).stderr
-        if self.draw.random() < 0.5 and not lacking and succeeds:
+        if self.draw.random() < 0.5 and not lacking and not removed and succeeds:
             self.store, target = target, self.store
             self.versions = {key: [v for v in history if v.time <= at] for key, history in backup.versions.items()}
             self.pools, self.created, self.broken = self.store.pools(), dict(backup.created), True
+            self.removals = []
         target.stop()
 
-    def compare(self, target, backup, at, lacking):
+    def compare(self, target, backup, at, lacking, removed):
         values = target.contents()
         found = {o["key"]: Version(int(o["time_ns"]), o["version"], values[o["key"]]) for o in target.objects()}
         expected = state(backup.versions, at)
-        assert found == {key: each for key, each in expected.items() if key in found or self.pool_of(key, backup.pools) not in lacking}
+        expected = {key: each for key, each in expected.items() if key in found or self.pool_of(key, backup.pools) not in lacking}
+        for previous in backup.chain[-1:] if backup.image else ():
+            expected |= {key: each for key, each in state(previous.versions, at).items() if self.pool_of(key, previous.pools) in removed}
+        assert found == expected
         if at == backup.at:
             assert target.pools() == backup.pools
         for key, history in backup.versions.items():

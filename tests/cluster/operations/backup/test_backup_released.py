@@ -76,3 +76,17 @@ def test_the_cli_and_the_gateway_of_the_last_release_work_with_these(released_7,
                 source.works("backup", "--keep", "2", tmp_path / name)
             target.works("restore", tmp_path / name)
             assert [target.client.get("a", f"?version={number}").body for number in (1, 2)] == [b"1", b"2"]
+
+
+@pytest.mark.deep
+def test_a_time_between_two_released_chains_names_a_removed_pool(released_7, tmp_path):
+    with Store(released_7) as store:
+        store.put_pool("cams", shards=1)
+        store.put("cams/gate", "old")
+        store.backup("--history", tmp_path)
+        between = store.put("plan", "good")["time_ns"]
+        store.works("pool", "rm", "cams", "--force")
+        store.backup("--history", tmp_path)
+    with Store() as target:
+        assert '"cams" was removed at an unknown time' in target.fails("restore", "--at", between, tmp_path)
+        assert target.contents() == {"plan": "good"}

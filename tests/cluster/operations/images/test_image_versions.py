@@ -106,8 +106,8 @@ def test_a_time_before_a_mistake_has_the_earlier_lambda_state_and_policy(tmp_pat
         source.ok("DELETE", "pools/shed?force=true")
         weigh(source, 100, 500)
         back_up(source, "--keep", 1, tmp_path)
-        said = target.cli("restore", "--at", before, tmp_path).stderr
-        assert "a lambda was uploaded after that time" in said and f'"shed" was removed before the next backup, so its objects are left out; --at {full["at"]}' in said
+        said = target.cli("restore", "--at", before, tmp_path, status=3).stderr
+        assert "a lambda was uploaded after that time" in said and f'"shed" was removed after that time, so it comes from the backup of {full["at"]}' in said
         assert contents(target) == contents(source, before) and int(target.ok("GET", "pools/scales")["retention"]["count"]) == 500
         weigh(target, 1, 601)
 
