@@ -184,15 +184,34 @@ static enum sluice_status find_spare(struct versions *self, const struct version
     return SLUICE_OK;
 }
 
+/* A restore closes the gap after a held value with a stand-in, which needs a time between the hold and the key's next
+ * version. See RESTORED_STAND_IN_TYPE. */
+static enum sluice_status check_room_after_hold(struct versions *self, const struct version *backdated, bool *out)
+{
+    struct version next;
+    *out = true;
+    const enum sluice_status status = versions_by_version(self, (struct slice){backdated->key, backdated->key_size},
+                                                          backdated->version + 1, false, &next);
+    if (status != SLUICE_OK)
+        return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    *out = !retention__holds_between(&self->retention, next.time - 1, next.time);
+    version_release(&next);
+    return SLUICE_OK;
+}
+
 enum sluice_status versions_find_held(struct versions *self, const struct version *backdated, uint64_t from,
                                       struct held_value *out)
 {
     const struct slice key = {backdated->key, backdated->key_size};
     struct version version;
-    enum sluice_status status = versions_current(self, key, backdated->version, false, &version);
-    if (status != SLUICE_OK)
+    bool has_room = true;
+    *out = (struct held_value){.number = backdated->version};
+    enum sluice_status status = check_room_after_hold(self, backdated, &has_room);
+    if (status == SLUICE_OK && has_room)
+        status = versions_current(self, key, backdated->version, false, &version);
+    if (status != SLUICE_OK || !has_room)
         return status;
-    *out = (struct held_value){.number = version.version};
+    out->number = version.version;
     version_release(&version);
     status = find_shown(self, key, backdated, false, false, &version);
     if (status != SLUICE_OK) { /* a hold has kept no reading, which must not fail every backup */

@@ -183,3 +183,50 @@ def test_a_corrupt_backdated_row_costs_only_itself(tmp_path):
                 assert 'version 4 of "a"' in target.fails("restore", tmp_path / option)
                 same(target, source, "a", "?version=2", "?version=3", f"?clock=object&at={time.time_ns()}")
                 assert read(target, "a", "?version=4") == read(target, "a", f"?clock=object&at={time.time_ns() - 21 * HOUR // 2}") == 410
+
+
+def time_of(store, key, number):
+    (version,) = store.client.call("GET", f"/v1/history/{key}?from={number}&to={number}").json["versions"]
+    return int(version["time_ns"])
+
+
+@pytest.mark.deep
+def test_holds_directly_before_a_version_keep_their_values(tmp_path):
+    """They leave no time for a stand-in after a backdated version, such as a spare or its withdrawal."""
+    with Store(options=("--history-ms-min", "200")) as source:
+        source.put_pool("meter", shards=1)
+        put(source, "meter/spare", b"remains", 2)
+        put(source, "meter/spare", b"withdrawn", 1)
+        withdraw_current(source, "meter/spare")
+        for value, hours_ago in (b"held", 2), (b"old", 10), (b"older", 11), (b"current", 1):
+            put(source, "meter/plain", value, hours_ago)
+        before = ("meter/spare", 4), ("meter/spare", 5), ("meter/plain", 2), ("meter/plain", 4)
+        holds = [hold(source, f"{key[6:]}{number}", time_of(source, key, number) - 1) for key, number in before]
+        put(source, "meter/other", b"old", 1)
+        put(source, "meter/other", b"new", 0)
+        put(source, "meter/spare", b"new", 0)
+        keys = "meter/spare", "meter/plain"
+        held = {(key, at): read(source, key, f"?at={at}") for key in keys for at in holds}
+        versions = {(key, number): read(source, key, f"?version={number}") for key in keys for number in range(1, 7)}
+        shown = {(key, number): read(source, key, f"?at={found[2]}") for (key, number), found in versions.items() if found != 404}
+
+        def check(option):
+            folder = tmp_path / str(len(list(tmp_path.iterdir())))
+            source.backup(option, folder)
+            with Store() as target:
+                target.works("restore", folder)
+                for (key, at), expected in held.items():
+                    found = read(target, key, f"?at={at}")
+                    assert found == expected or (found not in (404, 410) and found[0] == expected[0]), (option, key, at, found)
+                # The number of a hold's backdated version has the value that the key showed at its time.
+                for (key, number), expected in versions.items():
+                    found = read(target, key, f"?version={number}")
+                    assert found in (expected, 410) or (number in (3, 4) and found == (shown[key, number][0], *expected[1:])), (option, key, number, found)
+                for key in keys:
+                    same(target, source, key, f"?clock=object&at={time.time_ns()}")
+
+        check("--no-history")
+        source.works("pool", "set", "--yes", "meter", "--policy", '{"retention": {"count": 1}}')
+        wait_for(lambda: read(source, "meter/other", "?version=1") == 410, what="retention removes nothing")
+        check(AS_COPY)
+        check("--no-history")
