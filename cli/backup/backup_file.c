@@ -85,6 +85,16 @@ void backup_file_append_block(const struct backup_file *self, struct bytes *out)
     cli_must_status(bytes_append(out, self->body.data, self->body.size));
 }
 
+bool backup_block_write(const struct cli_common *common, FILE *out, const struct backup_block *like, const void *body,
+                        size_t size)
+{
+    const struct backup_block head = backup_block_make(like->kind, like->id, like->number, body, size, like->count);
+    if (fwrite(&head, sizeof(head), 1, out) == 1 && fwrite(body, 1, size, out) == size && fflush(out) == 0)
+        return true;
+    cli_complain(common, "a temporary file cannot be written: %s", strerror(errno));
+    return false;
+}
+
 bool backup_stream_feed(struct backup_stream *self, const struct cli_common *common, const char *data, size_t size,
                         bool (*take)(void *arg, const struct backup_block *block, const uint8_t *body), void *arg)
 {

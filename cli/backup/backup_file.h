@@ -24,6 +24,11 @@ void backup_file_close(struct backup_file *self);
 /* Appends the current block with its header. */
 void backup_file_append_block(const struct backup_file *self, struct bytes *out);
 
+/* Writes a block of a temporary copy of versions, with the kind, ID, number and count of `like`. False after
+ * a complaint. */
+bool backup_block_write(const struct cli_common *common, FILE *out, const struct backup_block *like, const void *body,
+                        size_t size);
+
 /* Restores a block with this cut, and returns an exit code. */
 typedef int (*backup_send)(void *arg, const struct backup_block *block, const struct bytes *body, uint64_t cut);
 

@@ -30,6 +30,24 @@ long restore_site_call(const struct restore_site *self, struct restore_call call
     return status;
 }
 
+const json_t *restore_listing_next(struct restore_listing *self)
+{
+    while (self->code == CLI_OK && self->next >= json_array_size(json_object_get(self->page, "objects"))) {
+        const char *cursor = json_string_value(json_object_get(self->page, "cursor"));
+        struct bytes path = {0};
+        if (self->page != NULL && cursor == NULL)
+            return NULL;
+        cli_must_status(bytes_printf(&path, "/v1/objects?%s", self->query));
+        cli_query(&path, "cursor", cursor);
+        json_decref(self->page);
+        self->page = NULL;
+        self->next = 0;
+        self->code = http_get_json(self->store, cli_text(&path), NULL, &self->page);
+        bytes_free(&path);
+    }
+    return self->code == CLI_OK ? json_array_get(json_object_get(self->page, "objects"), self->next++) : NULL;
+}
+
 void restore_site_know(struct restore_site *self, uint64_t backup_ns, uint64_t until_ns)
 {
     if (backup_ns > until_ns && backup_ns > self->known_ns)

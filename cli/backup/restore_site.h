@@ -45,6 +45,17 @@ struct restore_call {
 };
 long restore_site_call(const struct restore_site *self, struct restore_call call);
 
+/* The objects of a listing, one after another. Set the first two members, and release `page` after the last call. */
+struct restore_listing {
+    const struct cli_common *store;
+    const char *query;
+    json_t *page;
+    size_t next;
+    int code;
+};
+/* The next object, borrowed; NULL: the end, or a failure. */
+const json_t *restore_listing_next(struct restore_listing *self);
+
 /* restore_holds.c */
 int restore_holds(struct restore_site *self, const json_t *begins);
 /* After the versions: lists the pools in which holds have cost history, and fails if there are any. */

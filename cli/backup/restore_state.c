@@ -59,26 +59,12 @@ static int write_name(const struct cli_common *common, const char *key, const js
 /* An earlier restore of the same chain may have brought names that were removed later. */
 static int delete_others(const struct cli_common *common, const json_t *state)
 {
-    json_t *page = NULL, *object;
-    int code = CLI_OK;
-    size_t i;
-    do {
-        struct bytes path = {0};
-        const char *cursor = json_string_value(json_object_get(page, "cursor"));
-        cli_must_status(bytes_printf(&path, "/v1/objects?prefix=" RUN_STATE_POOL "/%s%s",
-                                     cursor == NULL ? "" : "&cursor=", cursor == NULL ? "" : cursor));
-        json_decref(page);
-        page = NULL;
-        code = http_get_json(common, cli_text(&path), NULL, &page);
-        bytes_free(&path);
-        json_array_foreach(json_object_get(page, "objects"), i, object)
-        {
-            if (code == CLI_OK && json_object_get(state, backup_text(object, "key")) == NULL)
-                code = write_name(common, backup_text(object, "key"), NULL, false);
-        }
-    } while (code == CLI_OK && json_is_string(json_object_get(page, "cursor")));
-    json_decref(page);
-    return code;
+    struct restore_listing names = {.store = common, .query = "prefix=" RUN_STATE_POOL "/"};
+    for (const json_t *object; (object = restore_listing_next(&names)) != NULL;)
+        if (json_object_get(state, backup_text(object, "key")) == NULL)
+            names.code = write_name(common, backup_text(object, "key"), NULL, false);
+    json_decref(names.page);
+    return names.code;
 }
 
 int restore_state(const struct cli_common *common, json_t *state, bool keeps)

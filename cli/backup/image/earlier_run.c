@@ -6,7 +6,10 @@
 
 #include "cli/backup/backup_chain.h"
 #include "cli/backup/image/load.h"
+#include "cli/backup/restore_site.h"
 #include "cli/common/http.h"
+
+#define ALL_KEYS "limit=10000&deleted=true"
 
 int earlier_run_is_possible(const struct cli_common *store, bool *out, uint64_t *now_ns)
 {
@@ -46,32 +49,6 @@ int earlier_run_discard(const struct cli_common *store, const char *first, const
     return is_left_alone ? CLI_OK : code;
 }
 
-struct listing {
-    const struct cli_common *store;
-    json_t *page;
-    size_t next;
-    int code;
-};
-
-/* The next object, borrowed; NULL: the end, or a failure. */
-static const json_t *listing_next(struct listing *self)
-{
-    while (self->code == CLI_OK && self->next >= json_array_size(json_object_get(self->page, "objects"))) {
-        json_auto_t *previous = self->page;
-        const char *cursor = json_string_value(json_object_get(previous, "cursor"));
-        struct bytes path = {0};
-        self->page = NULL;
-        self->next = 0;
-        if (previous != NULL && cursor == NULL)
-            return NULL;
-        cli_must_status(bytes_printf(&path, "/v1/objects?limit=10000&deleted=true"));
-        cli_query(&path, "cursor", cursor);
-        self->code = http_get_json(self->store, cli_text(&path), NULL, &self->page);
-        bytes_free(&path);
-    }
-    return json_array_get(json_object_get(self->page, "objects"), self->next++);
-}
-
 static json_int_t version_of(const json_t *object)
 {
     return json_integer_value(json_object_get(object, "version"));
@@ -79,7 +56,7 @@ static json_int_t version_of(const json_t *object)
 
 /* After a purge, a key's history begins with a tombstone. Retention can leave the same, and then counts as a purge. It
  * can also remove the versions that have replaced `own` up to the time `at`. */
-static bool is_outdated(struct listing *images, const json_t *own, uint64_t at)
+static bool is_outdated(struct restore_listing *images, const json_t *own, uint64_t at)
 {
     json_auto_t *history = NULL;
     struct bytes path = {0};
@@ -96,17 +73,17 @@ static bool is_outdated(struct listing *images, const json_t *own, uint64_t at)
 int earlier_run_check(const struct cli_common *store, const struct cli_common *unpacked,
                       const struct earlier_run_scope *scope)
 {
-    struct listing target = {.store = store};
-    struct listing images = {.store = unpacked};
+    struct restore_listing target = {.store = store, .query = ALL_KEYS};
+    struct restore_listing images = {.store = unpacked, .query = ALL_KEYS};
     const json_t *own = NULL, *kept = NULL;
     bool good = true;
-    while (good && (own = listing_next(&target)) != NULL) {
+    while (good && (own = restore_listing_next(&target)) != NULL) {
         const char *key = backup_text(own, "key");
         if (backup_time(own, "time_ns") > scope->image_ns)
             continue; /* it is no restored version, and the store decides about it */
         if (json_is_true(backup_of_pool(scope->revived, key, strlen(key))) != scope->has_revived)
             continue;
-        while (strcmp(backup_text(kept, "key"), key) < 0 && (kept = listing_next(&images)) != NULL)
+        while (strcmp(backup_text(kept, "key"), key) < 0 && (kept = restore_listing_next(&images)) != NULL)
             continue;
         if (strcmp(backup_text(kept, "key"), key) != 0)
             good = json_is_true(json_object_get(own, "deleted"));

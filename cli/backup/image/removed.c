@@ -92,12 +92,9 @@ struct merge {
 
 static bool write_block(struct merge *self, enum backup_kind kind, const void *body, size_t size, uint32_t count)
 {
-    const struct backup_block head = backup_block_make(kind, self->later.block.id, self->number++, body, size, count);
-    if (fwrite(&head, sizeof(head), 1, self->out) == 1 && fwrite(body, 1, size, self->out) == size &&
-        fflush(self->out) == 0)
-        return true;
-    cli_complain(self->common, "a temporary file cannot be written: %s", strerror(errno));
-    return false;
+    struct backup_block head = {.kind = (uint16_t)kind, .number = self->number++, .count = count};
+    memcpy(head.id, self->later.block.id, sizeof(head.id));
+    return backup_block_write(self->common, self->out, &head, body, size);
 }
 
 static bool copy_block(struct merge *self, const struct backup_file *file)

@@ -7,24 +7,14 @@
 /* Appends the IDs of the stored tokens. A gateway that allows every request has no /v1/tokens. */
 static int list_tokens(const struct restore_site *site, json_t *ids)
 {
-    json_auto_t *page = NULL;
-    int code = CLI_OK;
-    do {
-        struct bytes path = {0};
-        cli_must_status(bytes_printf(&path, "/v1/objects?prefix=" INVENTORY_TOKEN_PREFIX));
-        cli_query(&path, "cursor", json_string_value(json_object_get(page, "cursor")));
-        json_decref(page);
-        page = NULL;
-        code = http_get_json(site->common, cli_text(&path), "the tokens", &page);
-        bytes_free(&path);
-        const json_t *objects = json_object_get(page, "objects");
-        for (size_t i = 0; i < json_array_size(objects); i++) {
-            const char *key = backup_text(json_array_get(objects, i), "key");
-            if (inventory_is_token(key, strlen(key)))
-                (void)json_array_append_new(ids, cli_must(json_string(key + strlen(INVENTORY_TOKEN_PREFIX))));
-        }
-    } while (code == CLI_OK && json_is_string(json_object_get(page, "cursor")));
-    return code;
+    struct restore_listing tokens = {.store = site->common, .query = "prefix=" INVENTORY_TOKEN_PREFIX};
+    for (const json_t *object; (object = restore_listing_next(&tokens)) != NULL;) {
+        const char *key = backup_text(object, "key");
+        if (inventory_is_token(key, strlen(key)))
+            (void)json_array_append_new(ids, cli_must(json_string(key + strlen(INVENTORY_TOKEN_PREFIX))));
+    }
+    json_decref(tokens.page);
+    return tokens.code;
 }
 
 static bool remove_item(const struct restore_site *site, const char *route, const char *name, bool is_prefix)

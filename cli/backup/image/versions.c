@@ -81,14 +81,11 @@ static json_t *quotas_of(const struct image_chain *chain)
 
 static bool write_block(struct download *self, const struct backup_block *block, const void *body, size_t size)
 {
-    const struct backup_block head = backup_block_make(block->kind, self->id, block->number, body, size, block->count);
+    struct backup_block head = *block;
+    memcpy(head.id, self->id, sizeof(head.id));
     self->ended = block->kind == BACKUP_END;
-    backup_progress_add(&self->progress, &head);
-    if (fwrite(&head, sizeof(head), 1, self->out) == 1 && fwrite(body, 1, size, self->out) == size &&
-        fflush(self->out) == 0)
-        return true;
-    cli_complain(self->common, "a temporary file cannot be written: %s", strerror(errno));
-    return false;
+    backup_progress_add(&self->progress, block);
+    return backup_block_write(self->common, self->out, &head, body, size);
 }
 
 static bool take_block(void *arg, const struct backup_block *block, const uint8_t *body)
@@ -328,7 +325,7 @@ static int extract_from_last(struct image_versions *self, const struct image_cha
         image_chain_read(&before, self->common, self->before.items, self->before.count, 0))
         self->revived = image_removed_find(image_chain_last(&before), last, self->at);
     int code = copy_chain(self, chain, &uploaded_ns);
-    if (code == CLI_OK && self->revived != NULL)
+    if (code == CLI_OK && before.length > 0 && self->revived != NULL)
         code = copy_earlier(self, &before, before.length, last);
     free(self->earlier);
     self->earlier = NULL;
