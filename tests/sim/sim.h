@@ -210,15 +210,16 @@ struct sim_client {
 
 /* What a run did, to be said in one line. */
 #define SIM_TOTALS(x)                                                                                                  \
-    x(readings, "changes of readings") x(results, "results compared") x(operations, "operations") x(images, "images")  \
-        x(images_resumed, "images resumed") x(images_restored, "chains restored") x(restores_begun, "restores begun")  \
-            x(reads_compared, "reads compared") x(delivered, "early responses") x(delivered_lost, "of them lost") x(   \
-                expired, "objects expired") x(purged, "purges") x(acknowledged, "acknowledged writes")                 \
-                x(reads, "reads") x(unknown, "unknown outcomes") x(batches, "batches") x(cuts, "cuts") x(              \
-                    cuts_again, "keys of cuts read again") x(ranged, "versions of ranges") x(restores,                 \
-                                                                                             "backups brought back")   \
-                    x(sights, "reads by object time") x(fixed, "fixed ones") x(late, "late versions") x(               \
-                        events, "events watched") x(resumed, "watches resumed") x(repeated, "writes repeated by key")  \
+    x(readings, "changes of readings") x(results, "results compared") x(operations, "operations") x(                   \
+        images, "images") x(images_resumed, "images resumed") x(images_restored, "chains restored")                    \
+        x(restores_begun, "restores begun") x(reads_compared, "reads compared") x(twin_calls, "calls compared") x(     \
+            delivered, "early responses") x(delivered_lost, "of them lost") x(expired, "objects expired")              \
+            x(purged, "purges") x(acknowledged, "acknowledged writes") x(reads, "reads") x(                            \
+                unknown, "unknown outcomes") x(batches, "batches") x(cuts, "cuts") x(cuts_again,                       \
+                                                                                     "keys of cuts read again")        \
+                x(ranged, "versions of ranges") x(restores, "backups brought back") x(sights, "reads by object time")  \
+                    x(fixed, "fixed ones") x(late, "late versions") x(events, "events watched") x(                     \
+                        resumed, "watches resumed") x(repeated, "writes repeated by key")                              \
                         x(coded, "patches applied by users' code") x(effects, "requests of lambdas") x(                \
                             effects_again, "that failed") x(cursors, "cursors moved")                                  \
                             x(outboxes, "outboxes taken over") x(conflicts, "conflicts over state") x(                 \

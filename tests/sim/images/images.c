@@ -1,6 +1,7 @@
 /* 1. An ordinary run takes a chain of images under its faults.
  * 2. An empty cluster takes its place, and the chain is restored there, also under faults.
- * 3. The models are rewound to that image's time, and the run goes on to its ordinary end.
+ * 3. The models are rewound to that image's time, and the run goes on to its ordinary end. One client repeats
+ *    the calls that the original has had since then.
  *
  * In some runs, the restored cluster is backed up and replaced once more before that end. */
 #include "tests/sim/images/images.h"
@@ -93,18 +94,22 @@ void sim_images_run(uint64_t seed, uint64_t steps)
 {
     sim.images_run = true;
     sim_swarm_begin(seed, steps);
+    sim_twin_start();
     for (uint32_t left = random_below(&sim.random, 8) == 0 ? 2 : 1; left > 0; left--) {
         struct sim_chain chain = {0};
         sim_churn_start();
         back_up(&chain);
+        sim_twin_go_on();
         sim_restore(&chain);
         forget_reads_after(chain.images[chain.count - 1].at_ns);
         bytes_free(&chain.blocks);
         resume_workloads();
+        sim_twin_repeat(chain.images[chain.count - 1].at_ns);
     }
     sim_swarm_faults(steps / 8);
     sim_swarm_heal();
     sim_swarm_end();
+    sim_twin_stop();
     for (uint32_t id = 1; id <= sim.node_count; id++)
         check_node_end(&sim.nodes[id]);
     sim_reference_free();

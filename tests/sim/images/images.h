@@ -48,6 +48,14 @@ void sim_reference_to_models(void);
 /* Before a log changes other than at its end. */
 void sim_reference_free(void);
 
+/* twin.c: a client that gives both clusters the same further input, in 6 of 13 runs. */
+void sim_twin_start(void);
+/* Runs the original on for some calls, and stops the client. */
+void sim_twin_go_on(void);
+/* Starts it in the cluster that was restored to this time. */
+void sim_twin_repeat(uint64_t at_ns);
+void sim_twin_stop(void);
+
 /* churn.c: keys that come and go for good, so that an incremental image can lack their tombstones. */
 void sim_churn_start(void);
 
