@@ -83,12 +83,13 @@ struct lambda {
     struct lambda__watch *wanted; /* of the map */
     size_t wanted_count;
     struct lambda__library library;
-    struct pattern *replays;       /* requests to handle parked events again */
-    struct pattern *resumed;       /* events that a restore has queued */
-    struct pattern *timers;        /* the keys of its timers; NULL unless `timed` */
-    unsigned timed;                /* the kinds of its registrations that need timers, see timed__.h */
-    size_t inputs_at, input_count; /* the watches of `wanted` that are its fan-in's prefixes */
-    struct fan_in__memory *lists;  /* NULL unless it has on_results */
+    struct pattern *replays;           /* requests to handle parked events again */
+    struct pattern *resumed;           /* events that a restore has queued */
+    struct pattern *timers;            /* the keys of its timers; NULL unless `timed` */
+    unsigned timed;                    /* the kinds of its registrations that need timers, see timed__.h */
+    size_t inputs_at, input_count;     /* the watches of `wanted` that are its fan-in's prefixes */
+    struct fan_in__memory *lists;      /* NULL unless it has on_results */
+    struct seen_windows *seen_windows; /* NULL unless it has windows */
     char *path;
     bool isolated;   /* runs in processes of its own; `library` has patterns and no code then */
     bool selects;    /* it has a selector: any node that matches may run any of its events */

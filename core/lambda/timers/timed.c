@@ -6,6 +6,7 @@
 #include "core/base/local_time.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/fan_in_memory__.h"
+#include "core/lambda/timers/seen_windows__.h"
 #include "protocol/lambda/listed.h"
 
 #define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-"
@@ -257,6 +258,9 @@ bool lambda__timed_adopt(struct lambda *lambda)
     }
     if (lambda->timed == 0)
         return true;
+    if ((lambda->timed & LAMBDA__WINDOW) != 0 && lambda->seen_windows == NULL &&
+        (lambda->seen_windows = seen_windows_create()) == NULL)
+        return false;
     lambda__state_prefix(lambda->first_name, lambda->identity, &prefix);
     prefix.text[prefix.size++] = LAMBDA__STATE_TIMER;
     return pattern_compile(SLUICE_PREFIX, prefix.text, prefix.size, &lambda->timers, error, sizeof(error)) == SLUICE_OK;
@@ -266,6 +270,7 @@ void lambda__timed_release(struct lambda *lambda)
 {
     pattern_destroy(lambda->timers);
     fan_in__memory_destroy(lambda->lists);
+    free(lambda->seen_windows);
 }
 
 /* The map has the watches from a process that ran the user's code, so they are checked again. */

@@ -319,18 +319,21 @@ static enum lambda__begun change_begin(struct sluice_context *context, const str
 {
     const struct lambda *lambda = context->lambda;
     enum lambda__begun begun = LAMBDA__CALL;
+    size_t windows = 0;
     context->timers_before = event->replays ? 0 : event->time;
     for (size_t i = 0; i < lambda->wanted_count && begun != LAMBDA__FAIL; i++) {
         struct lambda__timed timed;
         if (lambda->wanted[i].kind != MAP_WATCH_TIMED || lambda__timed_parse(lambda->wanted[i].text, &timed) != NULL)
             continue;
+        windows += timed.kind == LAMBDA__WINDOW;
         if (timed.kind == LAMBDA__WINDOW)
             begun = context->batch != NULL ? windows_open_for_batch(context, i)
                                            : lambda__windows_open(context, i, &event->origin);
         else if (timed.kind == LAMBDA__FAN_IN)
             begun = lambda__fan_in(context, i, &event->origin, NULL, view);
     }
-    return begun == LAMBDA__FAIL ? begun : LAMBDA__CALL;
+    const bool has_only_windows = 2 * windows == lambda->wanted_count; /* each has its pattern */
+    return begun == LAMBDA__FAIL ? begun : has_only_windows ? LAMBDA__SKIP : LAMBDA__CALL;
 }
 
 enum lambda__begun lambda__timed_begin(struct sluice_context *context, const struct lambda__event *event,

@@ -7,6 +7,7 @@
 #include "core/lambda/results/earlier__.h"
 #include "core/lambda/results/joined__.h"
 #include "core/lambda/run/run__.h"
+#include "core/lambda/timers/seen_windows__.h"
 #include "core/lambda/timers/upstream__.h"
 #include "protocol/event_time/backdated.h"
 #include "protocol/event_time/corrections.h"
@@ -115,6 +116,9 @@ static int new_windows(struct sluice_context *context, const struct lambda__time
     *any = false;
     *first = first_start(timed, time);
     *last = time - time % timed->step;
+    if (atomic_load(&context->host->delivery.level) >= RUN_REVISIONS_LEVEL &&
+        seen_windows_add(context, (struct window){timed->span, timed->step}))
+        return 0;
     int result = extreme(context, event->time_ns - 1, *first, time, true, &before);
     if (result != 0 || (before.found != 0 && before.found >= *last))
         return result;
