@@ -158,7 +158,7 @@ void joined__note_result(struct sluice_context *context, const struct sluice_eve
         note(context, &(struct joins){.early_ns = own.from - MIN(own.from, time),
                                       .late_ns = time - MIN(time, own.to),
                                       .first_ns = INT64_MAX,
-                                      .since_ns = clock_realtime_ns()});
+                                      .since_ns = event->object.time_ns});
 }
 
 void joined__note_delete(struct sluice_context *context, const struct sluice_event *event, const char *key)

@@ -11,6 +11,12 @@ static bool has_label(const struct sluice_event *view, const char *name)
     return labels_have(view->labels, strlen(view->labels), name);
 }
 
+static bool finds_results(const struct sluice_context *context)
+{
+    return context->host->options.env.authors != nullptr && !context->reads_only &&
+           atomic_load(&context->host->delivery.level) >= RUN_REVISIONS_LEVEL;
+}
+
 /* --- Before the run --- */
 
 /* One origin can have several lists, whose answers the run could not tell apart. Those find the earlier answer
@@ -45,8 +51,7 @@ static enum revision_kind kind_of(const struct sluice_context *context, const st
         return has_label(view, REINSTATED_LABEL)                        ? REVISION_REINSTATED
                : labels_target(view->labels, strlen(view->labels)) != 0 ? REVISION_REVISED
                                                                         : REVISION_CORRECTION;
-    const bool is_again =
-        (marks & RUN_ORIGIN_RECOMPUTES) != 0 || joined__again_at(event) != 0 || (event->overtaken && !is_fan_in);
+    const bool is_again = (marks & RUN_ORIGIN_RECOMPUTES) != 0 || joined__again_at(event) != 0;
     return is_again && !lambda__event_resumed(event) ? REVISION_AGAIN : REVISION_NONE;
 }
 
@@ -109,8 +114,7 @@ bool revision__begin(struct revision *self, struct sluice_context *context, cons
         self->skips = true;
         return true;
     }
-    if (context->host->options.env.authors == nullptr || context->reads_only ||
-        atomic_load(&context->host->delivery.level) < RUN_REVISIONS_LEVEL)
+    if (!finds_results(context))
         return true;
     earlier->context = context;
     earlier->takes_restored = (run_origin_marks(&event->origin) & RUN_ORIGIN_REPLACES) != 0;
@@ -421,9 +425,34 @@ static enum sluice_status revise(struct revision *self)
     return SLUICE_OK;
 }
 
-bool revision__finish(struct revision *self)
+/* After a failover, what has superseded an event may have run before it, and would not take its results back. */
+static enum sluice_status is_void(const struct revision *self, struct sluice_context *context, bool *out)
 {
-    struct sluice_context *context = self->earlier.context;
+    const struct lambda__event *event = context->run->event;
+    *out = false;
+    if (!event->overtaken || context->outbox.first == nullptr || self->skips || accumulates(&context->outbox) ||
+        !finds_results(context))
+        return SLUICE_OK;
+    *out = (self->kind == REVISION_CORRECTION || self->kind == REVISION_REVISED) && self->earlier.is_superseded;
+    if (self->kind != REVISION_NONE || event->timer || event->replays || event->object_time == WITHDRAWAL_TIME ||
+        (context->lambda->timed & LAMBDA__FAN_IN) != 0)
+        return SLUICE_OK;
+    struct earlier trace = {.context = context, .key = lambda__event_key(event), .from = event->object_time};
+    const enum sluice_status status = earlier__trace(&trace, event->version);
+    *out = trace.is_superseded;
+    bytes_free(&trace.events);
+    return status;
+}
+
+bool revision__finish(struct revision *self, struct sluice_context *context)
+{
+    bool stores_nothing = false;
+    if (!earlier__passed(context, is_void(self, context, &stores_nothing)))
+        return false;
+    if (stores_nothing) {
+        drop_writes(&context->outbox, is_stored);
+        return true;
+    }
     if (self->kind == REVISION_NONE)
         return !self->earlier.takes_any || earlier__passed(context, match(self, 0));
     if (self->kind >= REVISION_REINSTATED) {
@@ -436,12 +465,6 @@ bool revision__finish(struct revision *self)
     }
     if (self->kind == REVISION_REPEAT && joined__only_deletes(context->run->event)) {
         drop_writes(&context->outbox, is_no_delete);
-        return true;
-    }
-    /* What has superseded the event may have run already, and would not take these results back. */
-    if (context->run->event->overtaken && self->earlier.is_superseded && !self->skips &&
-        self->kind != REVISION_REINSTATED && !accumulates(&context->outbox)) {
-        drop_writes(&context->outbox, is_stored);
         return true;
     }
     const enum sluice_status status = context->batch != nullptr ? match_batch(self, context->batch) : revise(self);

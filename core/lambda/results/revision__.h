@@ -29,7 +29,7 @@ struct revision {
 [[nodiscard]] bool revision__called(struct revision *self, struct sluice_context *context,
                                     const struct lambda__timer *timer);
 /* After a successful run, whose evidence is sealed. False: context->error says why not. */
-[[nodiscard]] bool revision__finish(struct revision *self);
+[[nodiscard]] bool revision__finish(struct revision *self, struct sluice_context *context);
 void revision__deinit(struct revision *self);
 
 #endif

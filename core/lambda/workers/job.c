@@ -158,7 +158,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
         lambda__member_join(context);
     if (context->permissions != NULL && !lambda__permit_events(context))
         return false;
-    const bool may_have_run = (event->origin.cycle_hops & RUN_ORIGIN_MARKS) != 0 || event->replays || event->overtaken;
+    const bool may_have_run = (event->origin.cycle_hops & RUN_ORIGIN_MARKS) != 0 || event->replays;
     if (may_have_run && !revision__begin(revision, context, event, timer))
         return false;
     if (may_have_run)
@@ -246,7 +246,7 @@ static enum lambda__outcome run_callbacks(struct lambda_host *host, struct lambd
     run->crashed = process != NULL && !lambda__process_rest(lambda, process) && !interrupted && !waited;
     run->status = context->no_room;
     good = good && has_memory(context, lambda__evidence_seal(context)) &&
-           (event->lost || revision__finish(&revision)) &&
+           (event->lost || revision__finish(&revision, context)) &&
            has_memory(context, lambda__outbox_finish(event, &context->outbox));
     revision__deinit(&revision);
     json_decref(context->followed);
