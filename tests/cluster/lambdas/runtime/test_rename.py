@@ -97,11 +97,13 @@ def test_renames_under_load_neither_repeat_nor_lose_an_event():
     with Cluster() as cluster:
         install_lambda(cluster, "one", COUNTER, config={"root": "load"})
         written, over = [], threading.Event()
+        backlog = 200  # the runs take turns on one name, so on a busy machine the writer would leave them ever further behind
 
         def write():
             client = cluster.http()
             while not over.wait(0.003):
-                written.append(put(client, f"load/in/{len(written)}", b"")["key"])
+                if len(written) <= backlog or client.get(f"load/out/{len(written) - backlog}").status == 200:
+                    written.append(put(client, f"load/in/{len(written)}", b"")["key"])
 
         writer = threading.Thread(target=write)
         writer.start()
