@@ -221,4 +221,8 @@ def test_other_readers_of_a_corrected_reading(store: Cluster, tmp_path: Path, re
     at = farm.cow(1, scale="weights/scale")
     assert farm.pair(1)["weight"] == 1
     sluice.Client(store.url).put_many([(f"{farm.name}/weights/scale", 5, at)], replace=True, backfill=True)
-    await_outdated(store, name, "outdated_runs")
+    if reader == "window":
+        store.wait_for(lambda: farm.pair(1)["weight"] == 5, 60, "the window does not follow")
+        assert "results_outdated" not in lambda_status(store, name)
+    else:
+        await_outdated(store, name, "outdated_runs")
