@@ -198,7 +198,9 @@ static bool awaits_upgrade(const struct lambda__event *event)
 static bool held_back(struct lambda__event *event)
 {
     const struct lambda *lambda = event->lambda;
-    const uint64_t pause_ns = awaits_upgrade(event) ? UPGRADE_NS : is_contested(event) || awaits_outputs(event) ? CONTESTED_NS : 0;
+    const uint64_t pause_ns = awaits_upgrade(event)                          ? UPGRADE_NS
+                              : is_contested(event) || awaits_outputs(event) ? CONTESTED_NS
+                                                                             : 0;
     uint64_t due = 0;
     if (pause_ns != 0) {
         lambda__event_wait(event, LAMBDA__FOR_RETRY, lambda__delivery(event)->now_ns + pause_ns);
