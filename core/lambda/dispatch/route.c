@@ -55,9 +55,9 @@ static uint64_t destinations(const struct lambda__event *event)
         return 0; /* other nodes unload a version that was replaced */
     if (!lambda->absent && (event->route.stays || event->line->stateful > 0)) /* only this node knows pending state */
         return 0;
-    if (!lambda->absent && run_origin_marks(&event->origin) != 0 && lambda->slot->outputs.has_unlisted &&
-        lambda->slot->outputs.are_recovered) /* nor would another look for its earlier results at all keys */
-        return 0;
+    if (!lambda->absent && run_origin_marks(&event->origin) != 0 &&
+        lambda__outputs_hold_cursors(&lambda->slot->outputs))
+        return 0; /* nor would another look for its earlier results at all keys and times */
     if (lambda__keeps_to_leader(lambda))
         return leaders_deputy(event);
     /* The request to a replica names one stored event, and has no room for its history. */
