@@ -142,6 +142,16 @@ enum sluice_status earlier__trace(struct earlier *self, uint64_t version)
     return status;
 }
 
+enum sluice_status earlier__is_superseded(struct sluice_context *context, const char *key, uint64_t event_time,
+                                          uint64_t version, bool *out)
+{
+    struct earlier trace = {.context = context, .key = key, .from = event_time};
+    const enum sluice_status status = earlier__trace(&trace, version);
+    *out = status == SLUICE_OK && trace.is_superseded;
+    bytes_free(&trace.events);
+    return status;
+}
+
 enum sluice_status earlier__list(struct earlier *self, struct query_authors span, size_t limit)
 {
     struct versions_page page = {};

@@ -57,6 +57,9 @@ struct lambda_call earlier__call(const struct sluice_context *context);
                                                const char *key, uint64_t version, struct lambda_object *out);
 /* Adds to `events` for a version of the key, unless retention has removed that. */
 [[nodiscard]] enum sluice_status earlier__trace(struct earlier *self, uint64_t version);
+/* Does the key's version with that event time no longer count? False after an error. */
+[[nodiscard]] enum sluice_status earlier__is_superseded(struct sluice_context *context, const char *key,
+                                                        uint64_t event_time, uint64_t version, bool *out);
 /* Fills `events` with the key's versions in that span, in pages of AUTHORS_PAGE until it has `limit`. */
 [[nodiscard]] enum sluice_status earlier__list(struct earlier *self, struct query_authors span, size_t limit);
 /* Adds the results at a key and an event time that the new run writes. */

@@ -437,11 +437,7 @@ static enum sluice_status is_void(const struct revision *self, struct sluice_con
     if (self->kind != REVISION_NONE || event->timer || event->replays || event->object_time == WITHDRAWAL_TIME ||
         (context->lambda->timed & LAMBDA__FAN_IN) != 0)
         return SLUICE_OK;
-    struct earlier trace = {.context = context, .key = lambda__event_key(event), .from = event->object_time};
-    const enum sluice_status status = earlier__trace(&trace, event->version);
-    *out = trace.is_superseded;
-    bytes_free(&trace.events);
-    return status;
+    return earlier__is_superseded(context, lambda__event_key(event), event->object_time, event->version, out);
 }
 
 bool revision__finish(struct revision *self, struct sluice_context *context)

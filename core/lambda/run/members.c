@@ -70,14 +70,13 @@ static uint64_t time_ahead(const struct sluice_context *context, const char *key
 static bool is_beyond(struct sluice_context *context, const struct sluice_event *event, const char *key,
                       const struct lambda_object *value, uint64_t time)
 {
-    struct earlier trace = {.context = context, .key = key, .from = value->object_time};
+    bool is_gone = false;
     if (value->object_time == value->time)
         return false;
-    const bool is_newer = time + BACKDATED_SKEW_NS < event->object.time_ns;
-    const bool is_gone = !is_newer && context->host->options.env.authors != NULL &&
-                         earlier__trace(&trace, value->version) == SLUICE_OK && trace.is_superseded;
-    bytes_free(&trace.events);
-    return is_newer || is_gone;
+    if (time + BACKDATED_SKEW_NS < event->object.time_ns)
+        return true;
+    return context->host->options.env.authors != NULL &&
+           earlier__is_superseded(context, key, value->object_time, value->version, &is_gone) == SLUICE_OK && is_gone;
 }
 
 /* A delete must also hide a value whose time is later than the event's, as one that a client has written. For an old
