@@ -516,7 +516,8 @@ enum sluice_status lambda_host_code(struct lambda_host *self, const char *name, 
 /* A JSON array (heap; free it): one object a lambda, or the one named. NULL when memory is out. */
 char *lambda_host_status(struct lambda_host *self, const char *name);
 
-/* The first cluster map that can list all that the lambda has written on this node; 0: it has written nothing. */
+/* A cluster map that lists all that the lambda has written on this node. 0: it has written nothing. INT64_MAX: the node
+ * knows no such map yet, so ask again. */
 uint64_t lambda_host_outputs_epoch(struct lambda_host *self, const char *name);
 
 struct lambda_log_subscription;

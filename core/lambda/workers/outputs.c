@@ -121,8 +121,9 @@ uint64_t lambda_host_outputs_epoch(struct lambda_host *self, const char *name)
 {
     pthread_mutex_lock(&self->lock);
     const struct lambda__slot *slot = lambda__slot_find(self, name);
-    const uint64_t epoch =
-        slot == NULL || slot->outputs.written == NULL ? 0 : self->map_epoch + slot->outputs.has_unlisted;
+    const uint64_t epoch = slot == NULL || slot->outputs.written == NULL ? 0
+                           : slot->outputs.has_unlisted                  ? INT64_MAX
+                                                                         : self->map_epoch;
     pthread_mutex_unlock(&self->lock);
     return epoch;
 }

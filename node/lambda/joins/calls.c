@@ -105,14 +105,14 @@ bool follower__await_outputs(struct follower *self)
 {
     bool reached[STAGES_LAMBDAS_MAX] = {};
     joins_reached(self->map, self->lambda, reached);
-    for (size_t i = 0; i < self->map->lambda_count; i++) {
-        struct pipeline_progress progress = {};
-        if (reached[i] && !read_progress(self, self->map->lambdas[i].name, &progress))
-            return false;
-        while (progress.outputs_epoch > atomic_load(&self->map_epoch))
-            if (!follower__pause(self, POLL_NS))
+    for (size_t i = 0; i < self->map->lambda_count; i++)
+        for (struct pipeline_progress progress; reached[i];) {
+            if (!read_progress(self, self->map->lambdas[i].name, &progress))
                 return false;
-    }
+            reached[i] = progress.outputs_epoch > atomic_load(&self->map_epoch);
+            if (reached[i] && !follower__pause(self, POLL_NS))
+                return false;
+        }
     return true;
 }
 
