@@ -174,15 +174,21 @@ static bool is_contested(const struct lambda__event *event)
     return false;
 }
 
-/* The commit of an earlier leader's run may be all that knows of an output, where this run must look for results. A
- * line that is held up may stay so for hours. */
+/* Such a line may stay so for hours. */
+static bool is_held_up(const struct lambda__event *event)
+{
+    const struct lambda__event *runner = event->line->runner;
+    return event->line->troubled || (event != runner && runner->state == LAMBDA__WAITING &&
+                                     runner->wait != LAMBDA__FOR_EARLIER && runner->wait != LAMBDA__FOR_BATCH);
+}
+
+/* The commit of an earlier leader's run may be all that knows of an output, where this run must look for results. */
 static bool awaits_outputs(const struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
     for (const struct lambda__event *each = lambda__event_revises(event) ? feed->oldest : event;
          each != event && lambda__event_number(each) < feed->fresh; each = each->newer)
-        if (lambda__event_inherited(each) && !lambda__event_sends(each) && !each->line->troubled &&
-            (each == each->line->runner || each->line->runner->state != LAMBDA__WAITING))
+        if (lambda__event_inherited(each) && !lambda__event_sends(each) && !is_held_up(each))
             return true;
     return false;
 }
@@ -203,7 +209,7 @@ static bool held_back(struct lambda__event *event)
                                                                              : 0;
     uint64_t due = 0;
     if (pause_ns != 0) {
-        lambda__event_wait(event, LAMBDA__FOR_RETRY, lambda__delivery(event)->now_ns + pause_ns);
+        lambda__event_wait(event, pause_ns == UPGRADE_NS ? LAMBDA__FOR_RETRY : LAMBDA__FOR_EARLIER, lambda__delivery(event)->now_ns + pause_ns);
         return true;
     }
     if (lambda__joins(lambda) && lambda__join_holds(event))
