@@ -411,6 +411,11 @@ static void lane_close(struct lambda *lambda, int lane)
     lambda->lanes.open &= ~LANE_BIT(lane);
 }
 
+static bool has_surplus(const struct lambda *lambda)
+{
+    return (unsigned)__builtin_popcountll(lambda->lanes.open) > lambda->lanes.limit;
+}
+
 /* Under host->lock. The estimate follows the largest sandbox, and decays once that is gone. */
 static void note_memory(struct lambda *lambda, const struct lambda__process *process)
 {
@@ -444,8 +449,7 @@ bool lambda__process_rest(struct lambda *lambda, struct lambda__process *process
     lambda->lanes.open |= LANE_BIT(process->lane);
     /* The limit can fall while a further sandbox starts. Its first run would then load a model beyond the budget. */
     const bool is_further = (lambda->warmth.starting & LANE_BIT(process->lane)) != 0;
-    const bool is_surplus = (unsigned)__builtin_popcountll(lambda->lanes.open) > lambda->lanes.limit;
-    if (process->retires || (is_surplus && (process->serial != 0 || is_further))) {
+    if (process->retires || (has_surplus(lambda) && (process->serial != 0 || is_further))) {
         lane_close(lambda, process->lane);
         pthread_mutex_unlock(&host->lock);
         process->next = NULL;
@@ -569,17 +573,19 @@ static void look_at(struct lambda *lambda, uint64_t now, uint64_t *until, struct
         uint64_t kept_ns = each->resource_count > 0 ? RESOURCE__PROCESS_IDLE_NS : LAMBDA__EXTRA_IDLE_NS;
         uint64_t limit = each->idle_since_ns + (each->halted ? kept_ns : HALT_NS);
         /* A lambda that has chosen their number keeps them, because it may be slow to load. */
-        bool extra = each != lambda->idle && lambda->options.limits.processes == 0 &&
-                     (lambda->lanes.busy & LANE_BIT(each->lane)) == 0;
+        const bool may_end = lambda->options.limits.processes == 0 && (lambda->lanes.busy & LANE_BIT(each->lane)) == 0;
+        const bool extra = may_end && each != lambda->idle;
+        /* The limit has fallen since it started. Its next run would load a model beyond the budget. */
+        const bool ends = may_end && (extra || lambda->lanes.busy != 0) && !lambda->warmth.sheds && has_surplus(lambda);
         hear(each, lambda->slot); /* its threads may print between runs */
         if (!each->halted)
             hear_stderr(each, lambda->slot, false);
-        if (each->halted && !extra) {
+        if (!ends && each->halted && !extra) {
             link = &each->next;
-        } else if (now < limit) {
+        } else if (!ends && now < limit) {
             *until = limit < *until ? limit : *until;
             link = &each->next;
-        } else if (!each->halted) {
+        } else if (!ends && !each->halted) {
             halt(each, true);
         } else {
             lane_close(lambda, each->lane);
