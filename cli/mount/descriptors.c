@@ -20,6 +20,7 @@ static uint64_t field(const char *text, const char *name, int base)
 /* The beginning of a file; empty if it cannot be read. */
 static void read_text(int folder, const char *name, char text[TEXT_BYTES])
 {
+    /* NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): dirfd does not fail for an open folder */
     int fd = openat(folder, name, O_RDONLY | O_CLOEXEC);
     ssize_t size = fd >= 0 ? read(fd, text, TEXT_BYTES - 1) : 0;
     if (fd >= 0)

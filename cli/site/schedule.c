@@ -25,6 +25,7 @@ bool backup_is_due(const json_t *backup, uint64_t now_ns)
         return true;
     for (const struct dirent *entry; (entry = readdir(folder)) != NULL;) {
         struct stat file;
+        /* NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): dirfd does not fail for an open folder */
         if (fnmatch("*.sluice", entry->d_name, FNM_PERIOD) != 0 || fstatat(dirfd(folder), entry->d_name, &file, 0) != 0)
             continue;
         const uint64_t written_ns = (uint64_t)file.st_mtim.tv_sec * NS_PER_S + (uint64_t)file.st_mtim.tv_nsec;

@@ -389,7 +389,7 @@ static void connect_to_peer(const char *port)
         struct connection *connection = &load.connections[i];
         connection->out = allocated(calloc(3 * (size_t)options.depth + 64, sizeof(struct iovec)));
         connection->fd = socket(AF_INET, SOCK_STREAM, 0);
-        if (connect(connection->fd, (const struct sockaddr *)&address, sizeof(address)) != 0 ||
+        if (connection->fd < 0 || connect(connection->fd, (const struct sockaddr *)&address, sizeof(address)) != 0 ||
             setsockopt(connection->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) != 0)
             err(1, "cannot connect to port %s", port);
         if (options.target == NATS)

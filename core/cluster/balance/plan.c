@@ -29,6 +29,7 @@ static double utilization(const struct plan_model *model, uint64_t nodes)
 
 static uint64_t file_system(const struct plan_model *model, uint16_t node)
 {
+    ASSERT(node < TOPOLOGY_NODES_MAX);
     return model->nodes[node].siblings | UINT64_C(1) << node;
 }
 

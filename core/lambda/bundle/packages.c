@@ -73,9 +73,9 @@ static bool hash_file(struct bundle__job *job, const char *path, char out[65])
     EVP_MD_CTX *hash = EVP_MD_CTX_new();
     FILE *file = fopen(path, "rbe");
     bool good = hash != NULL && file != NULL && EVP_DigestInit(hash, EVP_sha256()) == 1;
-    for (size_t got; good && (got = fread(buffer, 1, sizeof(buffer), file)) > 0;)
-        good = EVP_DigestUpdate(hash, buffer, got) == 1;
-    good = good && !ferror(file) && EVP_DigestFinal(hash, buffer, NULL) == 1;
+    while (good && !feof(file))
+        good = EVP_DigestUpdate(hash, buffer, fread(buffer, 1, sizeof(buffer), file)) == 1 && !ferror(file);
+    good = good && EVP_DigestFinal(hash, buffer, NULL) == 1;
     if (good)
         hex_write(buffer, 32, out);
     else

@@ -54,6 +54,7 @@ static bool add_process(const struct sandbox *self, pid_t pid, struct usage *usa
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return errno != ENOENT && errno != EPERM && errno != EACCES;
+    /* NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): this file of /proc does not wait for a disk */
     ssize_t size = read(fd, status, sizeof(status) - 1);
     close(fd);
     status[size < 0 ? 0 : size] = '\0';

@@ -46,6 +46,8 @@ char *sandbox_folder_create(const struct lambda_host_options *host, char *error,
     return NULL;
 }
 
+/* NOLINTBEGIN(clang-analyzer-unix.StdCLibraryFunctions): dirfd does not fail for an open folder */
+
 static DIR *folder_open(int parent, const char *name)
 {
     int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -167,3 +169,5 @@ void sandbox_clean_up(const struct lambda_host_options *host)
             remove_at(dirfd(parent), name);
     closedir(parent);
 }
+
+/* NOLINTEND(clang-analyzer-unix.StdCLibraryFunctions) */

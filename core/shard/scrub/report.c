@@ -28,8 +28,8 @@ static json_t *owner_of(struct versions *versions, struct slice key)
     char name[KEY_BYTES_MAX];
     struct version upload;
     struct large_record record;
-    const size_t size = mark == NULL ? SIZE_MAX : (size_t)(mark - text) + strlen("/c/") + LARGE_ID_DIGITS;
-    if (size > key.size || strncmp(text, LARGE_POOL_PREFIX, strlen(LARGE_POOL_PREFIX)) != 0)
+    const size_t size = mark == NULL ? 0 : (size_t)(mark - text) + strlen("/c/") + LARGE_ID_DIGITS;
+    if (mark == NULL || size > key.size || strncmp(text, LARGE_POOL_PREFIX, strlen(LARGE_POOL_PREFIX)) != 0)
         return NULL;
     memcpy(name, text, size);
     name[mark - text + 1] = 'u';

@@ -74,6 +74,7 @@ void store__files(const char *path, const char *suffix, struct store_files *out)
         char *end = NULL;
         struct stat info;
         struct store_file file = {.number = strtoull(entry->d_name, &end, 10)};
+        /* NOLINTNEXTLINE(clang-analyzer-unix.StdCLibraryFunctions): dirfd does not fail for an open folder */
         if (strcmp(end, suffix) != 0 || fstatat(dirfd(directory), entry->d_name, &info, 0) != 0)
             continue;
         file.bytes = (uint64_t)info.st_size;
