@@ -176,18 +176,49 @@ static bool is_fan_in(const struct earlier *self)
     return (self->context->lambda->timed & LAMBDA__FAN_IN) != 0;
 }
 
+static bool is_run_of(const struct earlier *self, const struct wire_author *author, const struct evidence_head *head)
+{
+    const struct earlier_event *events = (const void *)self->events.data;
+    const uint64_t number = (head->flags & EVIDENCE_MEMBER) != 0 ? head->event : run_sequence_event(author->sequence);
+    for (const struct earlier_event *each = events; each < events + self->events.size / sizeof(*each); each++)
+        if (each->shard == head->shard && each->epoch == head->epoch && each->number == number)
+            return true;
+    return false;
+}
+
 /* `head` is NULL if only the run's origin is known. */
 static bool is_of_event(const struct earlier *self, const struct wire_author *author, const struct evidence_head *head)
 {
     const struct earlier_event *events = (const void *)self->events.data;
-    const bool names_event = head != nullptr && (head->flags & EVIDENCE_MEMBER) != 0;
-    const bool by_origin = head == nullptr || is_fan_in(self) || (!names_event && (head->flags & EVIDENCE_REPLAY) != 0);
-    const uint64_t number = names_event ? head->event : run_sequence_event(author->sequence);
+    if (head != nullptr && !is_fan_in(self) && (head->flags & (EVIDENCE_MEMBER | EVIDENCE_REPLAY)) != EVIDENCE_REPLAY)
+        return is_run_of(self, author, head);
     for (const struct earlier_event *each = events; each < events + self->events.size / sizeof(*each); each++)
-        if (by_origin ? each->origin.id == author->origin.id
-                      : each->shard == head->shard && each->epoch == head->epoch && each->number == number)
+        if (each->origin.id == author->origin.id)
             return true;
     return false;
+}
+
+/* An origin can have several lists. Unless the list was its event, the run of an answer has first read only that. */
+static bool has_read_list(const struct earlier *self, struct evidence_reader *reader)
+{
+    const struct lambda__list *list = &self->context->list;
+    const struct earlier_event *events = (const void *)self->events.data;
+    const struct earlier_event *end = events + self->events.size / sizeof(*events);
+    struct evidence_item item;
+    bool has_read = false;
+    while (evidence_next(reader, &item) == 1) {
+        if (item.kind == EVIDENCE_SUBJECT || item.kind == EVIDENCE_MODEL)
+            continue;
+        if (!pattern_match(list->all, item.key, item.key_size))
+            break;
+        const struct earlier_event *each = events;
+        while (each < end && each->version != item.version)
+            each++;
+        has_read = each < end && equals(item.key, item.key_size, list->key);
+        if (!has_read)
+            break;
+    }
+    return has_read;
 }
 
 static bool is_own(const struct earlier *self, const struct authored *version)
@@ -202,7 +233,9 @@ static bool is_own(const struct earlier *self, const struct authored *version)
         return false;
     if (self->window == nullptr)
         return (head.flags & ((is_fan_in(self) ? 0 : EVIDENCE_TIMER) | EVIDENCE_TRIGGER | EVIDENCE_BATCH)) == 0 &&
-               is_of_event(self, version->author, &head);
+               is_of_event(self, version->author, &head) &&
+               (self->context->list.all == nullptr || is_run_of(self, version->author, &head) ||
+                has_read_list(self, &reader));
     return (head.flags & EVIDENCE_TIMER) != 0 && head.window_start == self->from &&
            equals(head.timer, head.timer_size, self->window) && evidence_next(&reader, &subject) == 1 &&
            subject.kind == EVIDENCE_SUBJECT && equals(subject.key, subject.key_size, self->key);

@@ -19,14 +19,9 @@ static bool finds_results(const struct sluice_context *context)
 
 /* --- Before the run --- */
 
-/* One origin can have several lists, whose answers the run could not tell apart. Those find the earlier answer
- * by its event time. */
 static bool knows_answer(const struct sluice_context *context, const struct lambda__event *event,
                          const struct lambda__timer *timer, bool is_retraction)
 {
-    if (context->lambda->lists != nullptr)
-        return timer != nullptr ? lambda__answers_again(timer)
-                                : is_retraction && !lambda__revises_origin(context->event, &event->origin);
     return timer != nullptr ? lambda__event_revises(event) : is_retraction || context->batch == nullptr;
 }
 
@@ -160,6 +155,18 @@ static enum sluice_status trace_input(struct earlier *self, const struct sluice_
     return status;
 }
 
+/* The answer to a list belongs to that list, and not to the event that has ended it. */
+static enum sluice_status trace_list(struct earlier *self)
+{
+    const struct sluice_context *context = self->context;
+    self->key = context->list.key;
+    self->from = self->to = context->event->object.object_time_ns;
+    self->events.size = 0;
+    const enum sluice_status status = earlier__trace(self, context->list.version);
+    self->is_superseded = false; /* a timer sees to that */
+    return status;
+}
+
 bool revision__called(struct revision *self, struct sluice_context *context, const struct lambda__timer *timer)
 {
     const struct sluice_event *view = context->event;
@@ -168,6 +175,10 @@ bool revision__called(struct revision *self, struct sluice_context *context, con
     enum sluice_status status = SLUICE_OK;
     if (context->timer_waits || (is_fan_in && !takes_back && view->inputs == nullptr))
         self->kind = REVISION_NONE;
+    if (context->lambda->lists != nullptr) {
+        self->kind = context->list.all != nullptr ? self->kind : REVISION_NONE;
+        return self->kind == REVISION_NONE || earlier__passed(context, trace_list(&self->earlier));
+    }
     if (is_fan_in && self->skips && self->earlier.events.size > 0) /* its own origin may have an answer by now */
         ((struct earlier_event *)(void *)self->earlier.events.data)->origin.id = 0;
     for (size_t i = 0; status == SLUICE_OK && self->kind > REVISION_AGAIN && i < view->input_count; i++)

@@ -36,6 +36,13 @@ static inline void lambda__reads_clear(struct lambda__reads *self)
     self->count = 0;
     self->rewrites = false;
 }
+/* The list of on_results whose answer a run gives or takes back. */
+struct lambda__list {
+    const struct pattern *all; /* the keys of lists; NULL: there is none */
+    const char *key;
+    uint64_t version;
+};
+
 struct sluice_context {
     struct lambda_host *host;
     struct lambda_feed *feed;
@@ -67,6 +74,7 @@ struct sluice_context {
     bool timer_void;            /* its timer was changed after it had fired */
     bool timer_waits;           /* its window does not close in this run */
     uint64_t timers_before;     /* timers that were due before this time must run first */
+    struct lambda__list list;
     struct lambda__reads reads;
     struct lambda__run *run; /* NULL in a sandboxed process */
     struct resource__entry *resources[LAMBDA__RESOURCES_MAX];

@@ -3,25 +3,18 @@
  * of the others, sets the timeout. The last one, or else the timeout, calls the handler.
  *
  * Downtime extends a timeout. Nodes differ in what they know of it, so only the timeout's own runs act on that: an
- * input after the original due time never calls the handler, and the timer repeats until it finds them all.
- *
- * Inputs are superseded at any time, and the runs for different inputs overtake each other. Each such event therefore
- * sets a timer for the origin that it has changed. Once the first answer is given, that timer answers again, or takes
- * the answer back, so that all answers follow each other. */
+ * input after the original due time never calls the handler, and the timer repeats until it finds them all. */
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "core/lambda/results/earlier__.h"
 #include "core/lambda/run/run__.h"
 #include "core/lambda/timers/downtime__.h"
 #include "core/lambda/timers/fan_in__.h"
 #include "protocol/event_time/corrections.h"
 #include "protocol/lambda/call.h"
 #include "protocol/lambda/restored.h"
-
-#define SLOTS 4096u
 
 /* Keys break ties, because a restore changes the shards. */
 static bool precedes(const struct fan_in__input *a, const struct fan_in__input *b)
@@ -118,23 +111,6 @@ static bool take_earliest(void *arg, const struct fan_in__input *found)
     return true;
 }
 
-static bool follows_inputs(const struct sluice_context *context)
-{
-    return context->host->options.env.authors != NULL &&
-           atomic_load(&context->host->delivery.level) >= RUN_REVISIONS_LEVEL;
-}
-
-int fan_in__is_superseded(struct sluice_context *context, const struct fan_in__input *input, bool *out, bool *is_over)
-{
-    struct earlier trace = {.context = context, .key = input->key, .from = input->event_time};
-    const enum sluice_status status = follows_inputs(context) ? earlier__trace(&trace, input->version) : SLUICE_OK;
-    const struct earlier_event *own = (const void *)trace.events.data;
-    *out = status == SLUICE_OK && trace.is_superseded;
-    *is_over |= *out && own->successor_origin != own->origin.id;
-    bytes_free(&trace.events);
-    return lambda__code_of(status);
-}
-
 static int prefix_read(struct sluice_context *context, const char *prefix, const struct lambda__timer *timer,
                        bool counting, struct fan_in__input *out, bool *is_over)
 {
@@ -148,9 +124,8 @@ static int prefix_read(struct sluice_context *context, const char *prefix, const
     }
 }
 
-/* The inputs of on_all: the origin's first version below each prefix, or the first that is `counting` now. */
-static int prefixes_read(struct sluice_context *context, const struct lambda__watch *prefixes,
-                         const struct lambda__timer *timer, bool counting, struct fan_in__inputs *self)
+int fan_in__prefixes_read(struct sluice_context *context, const struct lambda__watch *prefixes,
+                          const struct lambda__timer *timer, bool counting, struct fan_in__inputs *self)
 {
     *self = (struct fan_in__inputs){.count = timer->timed.inputs};
     self->each = lambda__arena_take(&context->arena, self->count * sizeof(*self->each));
@@ -164,7 +139,7 @@ static int prefixes_read(struct sluice_context *context, const struct lambda__wa
     return result;
 }
 
-static int inputs_load(struct sluice_context *context, const struct fan_in__inputs *self, struct sluice_event *view)
+int fan_in__inputs_load(struct sluice_context *context, const struct fan_in__inputs *self, struct sluice_event *view)
 {
     struct sluice_lambda_object *objects = lambda__arena_take(&context->arena, self->count * sizeof(*objects));
     if (objects == NULL)
@@ -197,8 +172,7 @@ bool fan_in__has_event(const struct fan_in__inputs *self, const struct sluice_la
     return false;
 }
 
-/* The input that came last; NULL while one is missing. */
-static const struct fan_in__input *completed_by(const struct fan_in__inputs *self)
+const struct fan_in__input *fan_in__completed_by(const struct fan_in__inputs *self)
 {
     const struct fan_in__input *last = self->first;
     for (uint32_t i = 0; i < self->count; i++) {
@@ -252,11 +226,11 @@ bool fan_in__extends_to(const struct sluice_context *context, uint64_t since, ui
 static int answer_now(struct sluice_context *context, const struct lambda__watch *prefixes,
                       const struct lambda__timer *timer, struct fan_in__inputs *inputs, struct sluice_event *view)
 {
-    bool is_gone = false;
-    const int result = timer->timed.listed ? fan_in__is_superseded(context, inputs->first, &is_gone, &inputs->is_over)
-                                           : prefixes_read(context, prefixes, timer, true, inputs);
-    return result != 0 || is_gone || inputs->is_over || inputs->first == NULL ? result
-                                                                              : inputs_load(context, inputs, view);
+    if (timer->timed.listed)
+        return fan_in__list_ends(context, prefixes, timer, inputs, view);
+    const int result = fan_in__prefixes_read(context, prefixes, timer, true, inputs);
+    return result != 0 || inputs->is_over || inputs->first == NULL ? result
+                                                                   : fan_in__inputs_load(context, inputs, view);
 }
 
 static int timeout_came(struct sluice_context *context, const struct lambda__watch *prefixes,
@@ -266,7 +240,7 @@ static int timeout_came(struct sluice_context *context, const struct lambda__wat
     if (inputs->first == NULL || inputs->first->time != timeout->head.since)
         return SLUICE_LAMBDA_GONE;
     const int result = fan_in__due(context, timeout->head.since, timeout->timed.span, &due);
-    const struct fan_in__input *last = completed_by(inputs);
+    const struct fan_in__input *last = fan_in__completed_by(inputs);
     if (result != 0 || (last != NULL && last->time <= due))
         return result;
     const struct downtime_extension extension = extended(context, timeout->head.since, timeout->timed.span, due);
@@ -280,122 +254,28 @@ static int timeout_came(struct sluice_context *context, const struct lambda__wat
     return lambda__timer_arm(context, &later);
 }
 
-/* Makes `timer` the origin's timeout. */
-static int find_timeout(struct sluice_context *context, const struct fan_in__inputs *inputs,
-                        struct lambda__timer *timer)
+int fan_in__find_timeout(struct sluice_context *context, const struct fan_in__inputs *inputs,
+                         struct lambda__timer *timer)
 {
     timer->head.since = inputs->first->time;
-    timer->head.slot = (uint32_t)((lambda__mix(timer->head.origin.id) + inputs->lists_before) % SLOTS + 1);
+    timer->head.slot = (uint32_t)((lambda__mix(timer->head.origin.id) + inputs->lists_before) % FAN_IN__SLOTS + 1);
     return fan_in__due(context, timer->head.since, timer->timed.span, &timer->head.due);
 }
 
-/* May an input or the timeout still give the first answer? An answer at a key that the map lacks cannot be found yet.
- */
-static int is_unanswered(struct sluice_context *context, const struct fan_in__inputs *inputs,
-                         struct lambda__timer timeout, bool *out)
-{
-    const struct lambda_env *env = &context->host->options.env;
-    const struct fan_in__input *last = completed_by(inputs);
-    struct lambda_progress progress;
-    const int result = find_timeout(context, inputs, &timeout);
-    if (timeout.timed.listed)
-        (void)snprintf(timeout.key, sizeof(timeout.key), "%s", inputs->first->key);
-    if (result != 0 || !lambda__env_enter(context->host))
-        return result != 0 ? result : SLUICE_LAMBDA_UNAVAILABLE;
-    const enum sluice_status status = env->progress(env->arg, &context->call, context->lambda->slot->name, &progress);
-    lambda__env_leave(context->host);
-    pthread_mutex_lock(&context->host->lock);
-    const uint64_t map_epoch = context->host->map_epoch;
-    pthread_mutex_unlock(&context->host->lock);
-    *out = status == SLUICE_OK &&
-           (progress.outputs_epoch > map_epoch ||
-            progress.oldest <= (last != NULL ? MIN(last->time, timeout.head.due) : timeout.head.due));
-    const bool was_in_time = last != NULL && last->time <= timeout.head.due; /* its timeout may still be set */
-    return status != SLUICE_OK || *out || was_in_time ? lambda__code_of(status)
-                                                      : lambda__timer_is_set(context, timeout, out);
-}
-
-/* Without inputs, the run takes the earlier answer back. While an origin that is over has some left, its answer waits
- * for the revision. */
-static int answer_again(struct sluice_context *context, const struct lambda__watch *prefixes,
-                        const struct lambda__timer *timer, struct sluice_event *view)
-{
-    struct fan_in__inputs first = {0}, counting = {0};
-    bool waits = false, is_alone = true;
-    int result = timer->timed.listed ? fan_in__list_again(context, prefixes, timer, &first, &counting, &is_alone)
-                                     : prefixes_read(context, prefixes, timer, false, &first)
-                                           ?: prefixes_read(context, prefixes, timer, true, &counting);
-    context->timer_waits = first.first == NULL || !is_alone || (counting.is_over && counting.first != NULL);
-    if (!is_alone) { /* the record of an answer names only its origin */
-        lambda__outdated(context->feed->slot, LAMBDA__OUTDATED_RUNS);
-        return result;
-    }
-    if (result == 0 && !context->timer_waits && (!counting.is_over || completed_by(&first) != NULL))
-        result = is_unanswered(context, &first, *timer, &waits);
-    if (result != 0 || !waits)
-        return result != 0 || counting.is_over || counting.first == NULL ? result
-                                                                         : inputs_load(context, &counting, view);
-    struct lambda__timer later = *timer;
-    const uint64_t now = MAX(clock_realtime_ns(), timer->head.due), waited = now - MIN(now, first.first->time);
-    later.head.due = now + MAX(LAMBDA__GATHER_NS, MIN(waited / 2, timer->timed.span / 16));
-    later.head.fired = 0;
-    context->timer_waits = true;
-    return lambda__timer_arm(context, &later);
-}
-
-/* The runs of several inputs can commit in any order, so the due time counts from now. */
-static int input_revised(struct sluice_context *context, struct lambda__timer timer, const struct run_origin *origin)
-{
-    if (context->lambda->options.limits.network != 0) {
-        if (origin->id == timer.head.origin.id)
-            lambda__outdated(context->feed->slot, LAMBDA__WITHHELD_REVISIONS);
-        return 0;
-    }
-    timer.head.since = LAMBDA__ANSWERS_AGAIN;
-    if (timer.timed.listed) /* all of the origin's results share the timer */
-        timer.key[timer.head.key_size = 0] = '\0';
-    timer.head.origin = *origin;
-    timer.head.origin.cycle_hops =
-        run_origin_cycle_hops(origin) | RUN_ORIGIN_BACKGROUND | RUN_ORIGIN_AMENDS | RUN_ORIGIN_REPLACES;
-    timer.head.due = MAX(clock_realtime_ns(), context->event->object.time_ns) + LAMBDA__GATHER_NS;
-    timer.head.slot = (uint32_t)(SLOTS + lambda__mix(origin->id) % SLOTS + 1);
-    return lambda__timer_rearm(context, &timer);
-}
-
-/* Sets the timers of the origins whose inputs the event has superseded. If its own is among them, only that timer
- * answers. */
-static int input_supersedes(struct sluice_context *context, const struct lambda__timer *timer)
-{
-    const struct sluice_lambda_object *event = &context->event->object;
-    struct earlier trace = {.context = context, .key = event->key, .from = event->object_time_ns};
-    int result = lambda__code_of(earlier__trace(&trace, event->version));
-    const struct earlier_event *all = (const void *)trace.events.data;
-    for (size_t i = 1; result == 0 && i < trace.events.size / sizeof(*all); i++) {
-        const bool is_own = all[i].origin.id == timer->head.origin.id;
-        if (all[i].successor != event->version || (all[i].is_retraction && !is_own) ||
-            context->outbox.state_count > RUN_CHECKS_MAX / 2)
-            continue;
-        context->timer_waits |= is_own;
-        result = input_revised(context, *timer, &all[i].origin);
-    }
-    bytes_free(&trace.events);
-    return result;
-}
-
-static int input_came(struct sluice_context *context, const struct fan_in__inputs *inputs, struct lambda__timer *timer,
-                      struct sluice_event *view)
+static int input_came(struct sluice_context *context, const struct lambda__watch *prefixes,
+                      const struct fan_in__inputs *inputs, struct lambda__timer *timer, struct sluice_event *view)
 {
     if (inputs->count == 0)
-        return inputs->misses_event ? input_revised(context, *timer, &timer->head.origin) : 0;
+        return inputs->misses_event ? fan_in__result_revised(context, prefixes, timer, view->object.key) : 0;
     if (inputs->first == NULL)
         return SLUICE_LAMBDA_GONE;
-    int result = find_timeout(context, inputs, timer);
+    int result = fan_in__find_timeout(context, inputs, timer);
     if (result != 0)
         return result;
     if (view->object.time_ns > timer->head.due) {
         /* A repeat has written what its first run did not. */
         if (!timer->timed.listed && (run_origin_marks(&timer->head.origin) & RUN_ORIGIN_REPLACES) != 0)
-            return input_revised(context, *timer, &timer->head.origin);
+            return fan_in__revise(context, *timer, &timer->head.origin, LAMBDA__ANSWERS_AGAIN);
         if (!fan_in__extends_to(context, timer->head.since, timer->timed.span, timer->head.due, view->object.time_ns))
             lambda__count(context->feed->slot, "late_inputs", 1);
         return 0;
@@ -404,19 +284,16 @@ static int input_came(struct sluice_context *context, const struct fan_in__input
         lambda__count(context->feed->slot, "extra_inputs", 1);
         return 0;
     }
-    const struct fan_in__input *last = completed_by(inputs);
+    const struct fan_in__input *last = fan_in__completed_by(inputs);
     if (last == NULL)
         return fan_in__is_event(inputs->first, &view->object) ? lambda__timer_arm(context, timer) : 0;
     if (!fan_in__is_event(last, &view->object))
         return 0;
     /* This only saves work: a timeout that finds all inputs does nothing. */
     result = lambda__timer_disarm(context, timer);
-    return result != 0 ? result : inputs_load(context, inputs, view);
-}
-
-bool lambda__revises_origin(const struct sluice_event *view, const struct run_origin *origin)
-{
-    return labels_target(view->labels, strlen(view->labels)) > origin->time;
+    return result != 0           ? result
+           : timer->timed.listed ? fan_in__list_ends(context, prefixes, timer, inputs, view)
+                                 : fan_in__inputs_load(context, inputs, view);
 }
 
 enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, const struct run_origin *origin,
@@ -433,26 +310,23 @@ enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, 
     timer.head.since = timeout != NULL ? timeout->head.since : 0;
     const char *labels = timeout == NULL ? view->labels : "";
     const bool is_retraction = labels_retract(labels, strlen(labels));
-    if (!timer.timed.listed && labels_have(labels, strlen(labels), REPLACES_LABEL) && follows_inputs(context)) {
-        const int armed = input_supersedes(context, &timer);
+    /* A list that takes another's place acts when it ends. */
+    if (timer.timed.listed ? is_retraction : labels_have(labels, strlen(labels), REPLACES_LABEL)) {
+        const int armed = fan_in__input_supersedes(context, prefixes, &timer);
         if (armed != 0)
             return lambda__timed_fail(context, "repeating the fan-in", armed);
-    }
-    if (timer.timed.listed && is_retraction && lambda__revises_origin(view, origin)) {
-        const int armed = input_revised(context, timer, origin);
-        return armed == 0 ? LAMBDA__SKIP : lambda__timed_fail(context, "repeating the fan-in", armed);
     }
     if (is_retraction || context->timer_waits || labels_have(labels, strlen(labels), REINSTATED_LABEL))
         return LAMBDA__SKIP;
     struct fan_in__inputs inputs = {0};
     const bool is_again = timeout != NULL && lambda__answers_again(timeout);
     int result = timeout == NULL && view->object.version == 0 ? SLUICE_LAMBDA_INVALID
-                 : is_again                                   ? answer_again(context, prefixes, timeout, view)
+                 : is_again                                   ? fan_in__answer_again(context, prefixes, timeout, view)
                  : timer.timed.listed
                      ? fan_in__list_read(context, prefixes, &timer, timeout != NULL, &view->object, &inputs)
-                     : prefixes_read(context, prefixes, &timer, false, &inputs);
+                     : fan_in__prefixes_read(context, prefixes, &timer, false, &inputs);
     if (result == 0 && !is_again)
-        result = timeout == NULL ? input_came(context, &inputs, &timer, view)
+        result = timeout == NULL ? input_came(context, prefixes, &inputs, &timer, view)
                                  : timeout_came(context, prefixes, &inputs, timeout, view);
     if (result == SLUICE_LAMBDA_GONE && origin->time <= atomic_load(&context->host->copied))
         (void)snprintf(context->error, sizeof(context->error),

@@ -89,6 +89,7 @@ static void take(struct candidates *results, uint64_t from, uint64_t to, struct 
         if (!each->taken && each->input.time >= from && each->input.time <= to) {
             each->taken = true;
             *input = each->input;
+            input->is_followed = low + 1 < results->count && strcmp(each[1].input.key, input->key) == 0;
             return;
         }
     }
@@ -123,7 +124,10 @@ static int list_parse(struct sluice_context *context, const struct lambda__watch
 {
     struct sluice_lambda_object stored;
     json_error_t error;
+    struct lambda__evidence *evidence = context->evidence;
+    context->evidence = NULL; /* the record of an answer names only its own list */
     int result = lambda__host_interface.get_version(context, list->key, list->version, &stored);
+    context->evidence = evidence;
     if (result != 0)
         return result == SLUICE_LAMBDA_NOT_FOUND ? SLUICE_LAMBDA_GONE : result;
     if (stored.size > LIST_BYTES_MAX) {
@@ -180,8 +184,8 @@ static bool note_first(void *arg, const struct fan_in__input *input)
 }
 
 /* `*out` is the origin's first version of the key, or 0. False: the read has failed. */
-static bool first_version(struct sluice_context *context, const struct run_origin *origin, const char *prefix,
-                          const char *key, uint64_t *out)
+static bool first_of_key(struct sluice_context *context, const struct run_origin *origin, const char *prefix,
+                         const char *key, uint64_t *out)
 {
     *out = 0;
     return fan_in__scan_key(context, origin, prefix, key, note_first, out) == 0;
@@ -219,8 +223,8 @@ static bool completes_nothing(struct sluice_context *context, const struct lambd
             known = each;
         }
     }
-    if (!first_version(context, &timer->head.origin, results->text, event->key, &version) ||
-        version != event->version || (list != NULL && fan_in__due(context, list->time, timer->timed.span, &due) != 0))
+    if (!first_of_key(context, &timer->head.origin, results->text, event->key, &version) || version != event->version ||
+        (list != NULL && fan_in__due(context, list->time, timer->timed.span, &due) != 0))
         return false;
     if (list != NULL && event->time_ns > due && is_revision(timer))
         return false;
@@ -230,7 +234,7 @@ static bool completes_nothing(struct sluice_context *context, const struct lambd
         return true;
     }
     return known.missing[0] != '\0' &&
-           first_version(context, &timer->head.origin, results->text, known.missing, &version) && version == 0;
+           first_of_key(context, &timer->head.origin, results->text, known.missing, &version) && version == 0;
 }
 
 static void choose_missing(const struct sluice_context *context, const struct fan_in__inputs *inputs)
@@ -329,45 +333,96 @@ int fan_in__list_read(struct sluice_context *context, const struct lambda__watch
 
 /* --- Answering again ----------------------------------------------------------------------------------------------*/
 
-/* Leaves only the candidates free that count now. */
-static int keep_counting(struct sluice_context *context, struct candidates *self, size_t *count, bool *is_over)
+int fan_in__result_revised(struct sluice_context *context, const struct lambda__watch *prefixes,
+                           const struct lambda__timer *timer, const char *key)
 {
+    struct candidates lists = {0};
+    struct fan_in__known known;
+    int result = candidates_read(context, &timer->head.origin, prefixes[0].text, by_time, &lists);
+    for (size_t i = 0; result == 0 && i < MIN(lists.count, LISTS_MAX); i++)
+        if (!recall(context, &prefixes[1], &lists.each[i].input, key, &known) || known.names_key)
+            result = fan_in__list_revised(context, timer, &lists.each[i].input);
+    return result;
+}
+
+/* `*out` is the index of the last revision of the timer's list, or the number of lists. */
+static int find_revision(struct sluice_context *context, const struct lambda__timer *timer,
+                         const struct candidates *lists, size_t *out)
+{
+    const struct fan_in__input *first = NULL;
     int result = 0;
-    *count = 0;
-    for (size_t i = 0; result == 0 && i < self->count; i++) {
-        result = fan_in__is_superseded(context, &self->each[i].input, &self->each[i].taken, is_over);
-        *count += !self->each[i].taken;
+    *out = lists->count;
+    for (size_t i = 0; result == 0 && i < MIN(lists->count, LISTS_MAX); i++) {
+        const struct fan_in__input *list = &lists->each[i].input;
+        uint64_t version = list->version;
+        if (strcmp(list->key, timer->key) != 0)
+            continue;
+        if (first != NULL && list->event_time == first->event_time)
+            result = fan_in__first_version(context, list, &version);
+        first = first == NULL && version == timer->head.since ? list : first;
+        *out = version == timer->head.since ? i : *out;
     }
     return result;
 }
 
+static bool share_name(const struct fan_in__inputs *a, const struct fan_in__inputs *b)
+{
+    for (uint32_t i = 1; i < a->count; i++)
+        if (result_of(b, a->each[i].key) != NULL)
+            return true;
+    return false;
+}
+
+/* Gives the last list those of its results that count now, and that no earlier list needs which counts too. */
+static int take_counting(struct sluice_context *context, struct fan_in__inputs *lists, size_t last,
+                         struct candidates *results, struct fan_in__inputs *out)
+{
+    int result = 0;
+    for (struct candidate *each = results->each; result == 0 && each < results->each + results->count; each++)
+        if (result_of(out, each->input.key) != NULL)
+            result = fan_in__is_superseded(context, &each->input, &each->taken, &out->is_over);
+    for (size_t i = 0; result == 0 && i < last; i++) {
+        bool is_superseded = true;
+        if (share_name(&lists[i], out))
+            result = fan_in__is_superseded(context, lists[i].each, &is_superseded, &(bool){false});
+        if (!is_superseded)
+            take_all(results, 0, UINT64_MAX, &lists[i]);
+    }
+    take_all(results, 0, UINT64_MAX, out);
+    return result;
+}
+
 int fan_in__list_again(struct sluice_context *context, const struct lambda__watch *prefixes,
-                       const struct lambda__timer *timer, struct fan_in__inputs *first, struct fan_in__inputs *counting,
-                       bool *is_alone)
+                       const struct lambda__timer *timer, struct fan_in__inputs *first, struct fan_in__inputs *counting)
 {
     struct candidates lists = {0}, results = {.with_deletions = true};
-    size_t count = 0;
+    const char *why = NULL;
+    size_t own = 0;
     int result = candidates_read(context, &timer->head.origin, prefixes[0].text, by_time, &lists)
                      ?: candidates_read(context, &timer->head.origin, prefixes[1].text, by_key, &results)
-                     ?: keep_counting(context, &lists, &count, &counting->is_over);
-    *is_alone = count <= 1;
-    for (uint32_t i = 0; result == 0 && i < MIN(lists.count, LISTS_MAX); i++) {
-        const struct fan_in__input *list = &lists.each[i].input;
-        struct fan_in__inputs inputs = {.lists_before = i};
-        const char *why = NULL;
-        uint64_t due = 0;
-        result = list_parse(context, &prefixes[1], list, &inputs, &why)
-                     ?: fan_in__due(context, list->time, timer->timed.span, &due);
-        if (result != 0 || why != NULL)
-            continue;
-        take_all(&results, timer->timed.span, due, &inputs);
-        *first = inputs;
-        if (!lists.each[i].taken)
-            result = list_parse(context, &prefixes[1], list, counting, &why);
-    }
-    if (result != 0 || counting->first == NULL || !*is_alone ||
-        (result = keep_counting(context, &results, &count, &counting->is_over)) != 0)
+                     ?: find_revision(context, timer, &lists, &own);
+    if (result != 0 || own == lists.count)
         return result;
-    take_all(&results, 0, UINT64_MAX, counting);
-    return 0;
+    struct fan_in__inputs *parsed = lambda__arena_take(&context->arena, (own + 1) * sizeof(*parsed));
+    if (parsed == NULL)
+        return SLUICE_LAMBDA_MEMORY;
+    for (uint32_t i = 0; result == 0 && i <= own; i++) {
+        struct fan_in__input *list = &lists.each[i].input;
+        uint64_t due = 0;
+        why = NULL;
+        parsed[i] = (struct fan_in__inputs){.lists_before = i};
+        result = list_parse(context, &prefixes[1], list, &parsed[i], &why)
+                     ?: fan_in__due(context, list->time, timer->timed.span, &due);
+        if (why != NULL) /* it takes no results */
+            parsed[i] = (struct fan_in__inputs){.each = list, .count = 1, .lists_before = i, .first = list};
+        if (result == 0)
+            take_all(&results, timer->timed.span, due, &parsed[i]);
+    }
+    *first = parsed[own];
+    bool is_superseded = false;
+    result = result ?: fan_in__is_superseded(context, first->first, &is_superseded, &counting->is_over);
+    if (result != 0 || why != NULL || is_superseded)
+        return result;
+    return list_parse(context, &prefixes[1], first->first, counting, &why)
+               ?: take_counting(context, parsed, own, &results, counting);
 }

@@ -13,7 +13,7 @@
 #define LAMBDA__SPAN_MAX_NS      (NS_PER_S * 3600 * 24 * 366)
 #define LAMBDA__OVERLAP_MAX      100u              /* sliding windows that contain one instant */
 #define LAMBDA__GATHER_NS        (200 * NS_PER_MS) /* in which further changes share the repeat of a window or a fan-in */
-#define LAMBDA__ANSWERS_AGAIN    1u                /* the `since` of the timer that repeats a fan-in */
+#define LAMBDA__ANSWERS_AGAIN    1u                /* the `since` of the timer that repeats on_all */
 #define LAMBDA__INPUTS_MAX       16u
 
 /* Bits of lambda.timed. */
@@ -114,12 +114,11 @@ enum lambda__begun lambda__windows_open(struct sluice_context *context, size_t i
 /* For all registrations: a reading of the event's key with this event time was withdrawn. Returns a lambda's code. */
 int lambda__windows_reopen(struct sluice_context *context, uint64_t time);
 enum lambda__begun lambda__window_close(struct sluice_context *context, const struct lambda__timer *timer);
+/* That of on_results has a list's version as its `since`, and a timeout has a commit timestamp. */
 static inline bool lambda__answers_again(const struct lambda__timer *timer)
 {
-    return timer->timed.kind == LAMBDA__FAN_IN && timer->head.since == LAMBDA__ANSWERS_AGAIN;
+    return timer->timed.kind == LAMBDA__FAN_IN && timer->head.since >> 56 == 0;
 }
-/* May the event revise or retract a result of its own origin, as after the repeat of a join? */
-bool lambda__revises_origin(const struct sluice_event *view, const struct run_origin *origin);
 /* `timeout` is NULL for a change. */
 enum lambda__begun lambda__fan_in(struct sluice_context *context, size_t index, const struct run_origin *origin,
                                   const struct lambda__timer *timeout, struct sluice_event *view);

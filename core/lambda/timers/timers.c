@@ -104,7 +104,8 @@ static bool holds(const void *value, uint64_t size, const struct lambda__timer *
 {
     struct lambda__timer held;
     return lambda__timer_read(&held, value, size) && held.head.since == timer->head.since &&
-           held.head.origin.id == timer->head.origin.id;
+           held.head.origin.id == timer->head.origin.id &&
+           (!timer->timed.listed || !lambda__answers_again(timer) || strcmp(held.key, timer->key) == 0);
 }
 
 int lambda__timer_arm(struct sluice_context *context, struct lambda__timer *timer)

@@ -124,6 +124,7 @@ static bool call(struct lambda_host *host, struct lambda__run *run, struct lambd
     context->refused = false;
     context->error[0] = '\0';
     context->repeats = context->timer_waits = false;
+    context->list.all = NULL;
     context->no_room = SLUICE_OK;
     if (!value_load(context, event, &view.object))
         return false;

@@ -134,6 +134,43 @@ static void run_fan_in(const struct stage *stage, struct sluice_context run, con
         rows_free(&results[i]);
 }
 
+static void run_list(const struct stage *stage, struct sluice_context run, const struct rows *found,
+                     const struct row *list)
+{
+    struct object objects[3] = {};
+    struct sluice_lambda_object inputs[3];
+    struct rows classes[3] = {};
+    const char *name = strchr(list->key, '/') + 2;
+    uint32_t count = 1;
+    object_init(objects, list);
+    inputs[0] = objects->object;
+    for (const struct row *row = found->items; row < found->items + found->count; row++) {
+        if (!is_below(row, stage->before->input) || !strstr(row->key + strlen(stage->before->input), name))
+            continue;
+        struct object crop;
+        object_init(&crop, row);
+        run_handler(stage->before, (struct sluice_context){run.store, &classes[count], run.time_ns},
+                    &(struct sluice_event){.object = crop.object});
+        if (classes[count].count > 0)
+            object_init(&objects[count], classes[count].items);
+        inputs[count] = objects[count].object;
+        count++;
+    }
+    run_handler(stage, run, &(struct sluice_event){.inputs = inputs, .input_count = count});
+    for (uint32_t i = 0; i < count; i++)
+        rows_free(&classes[i]);
+}
+
+static void run_lists(const struct stage *stage, struct sluice_context run, const struct sluice_event *origin)
+{
+    struct rows found = {};
+    run_handler(stage_detect, (struct sluice_context){run.store, &found, run.time_ns}, origin);
+    for (const struct row *row = found.items; row < found.items + found.count; row++)
+        if (!is_below(row, stage->before->input))
+            run_list(stage, run, &found, row);
+    rows_free(&found);
+}
+
 static struct rows compute(const struct stage *stage, const struct rows *store)
 {
     struct rows results = {};
@@ -148,6 +185,8 @@ static struct rows compute(const struct stage *stage, const struct rows *store)
             run_windows(stage, run, row);
         else if (stage->kind == STAGE_FAN_IN)
             run_fan_in(stage, run, &event);
+        else if (stage->kind == STAGE_LISTS)
+            run_lists(stage, run, &event);
         else
             run_handler(stage, run, &event);
     }

@@ -90,7 +90,7 @@ static void *upgrade(void *)
 {
     for (uint64_t left = one_in(3) ? 1 + draw_below(2) : 0; left > 0; left--) {
         struct stage *stage = &stages[draw_below(STAGE_COUNT)];
-        while (!stage->is_used || stage->kind == STAGE_FAN_IN || stage->is_in_branch)
+        while (!stage->is_used || stage->kind >= STAGE_FAN_IN || stage->is_in_branch)
             stage = &stages[draw_below(STAGE_COUNT)];
         sim_thread_sleep(draw_below(3 * NS_PER_S));
         stage->version++;
@@ -195,8 +195,10 @@ static void *direct(void *)
         if (stage->is_used)
             calls_upload(stage, "");
     disturb();
-    if (stage_fan_in->is_used && stage_fan_in->timeout_ns == SHORT_TIMEOUT_NS)
-        sim_thread_sleep(SHORT_TIMEOUT_NS);
+    bool times_out = false;
+    for (const struct stage *stage = stages; stage < stages + STAGE_COUNT; stage++)
+        times_out |= stage->is_used && stage->timeout_ns == SHORT_TIMEOUT_NS;
+    sim_thread_sleep(times_out ? SHORT_TIMEOUT_NS : 0);
     await_results();
     check_listings();
     run.has_ended = true;

@@ -26,7 +26,7 @@ static inline int64_t ms_of(uint64_t time_ns)
 
 /* ---- stages.c: the lambdas ---- */
 
-enum stage_kind { STAGE_EVENTS, STAGE_JOIN, STAGE_WINDOWS, STAGE_FAN_IN };
+enum stage_kind { STAGE_EVENTS, STAGE_JOIN, STAGE_WINDOWS, STAGE_FAN_IN, STAGE_LISTS };
 
 struct stage {
     const char *name;
@@ -35,7 +35,7 @@ struct stage {
     const char *input;          /* a prefix. Of a fan-in: that of its origins */
     const char *output;         /* a prefix */
     const char *joined;         /* the key that a join reads */
-    const struct stage *before; /* in a branch of the fan-in; NULL: it gets the origins */
+    const struct stage *before; /* in a fan-in or its branch; NULL: it gets the origins */
     bool merges;                /* a key's live results come in any order, and the last one is current */
     bool deletes;               /* its keys */
     bool is_used, is_in_branch;
@@ -52,12 +52,12 @@ struct stage_code {
     int64_t version;
 };
 
-constexpr size_t STAGE_COUNT = 13;
+constexpr size_t STAGE_COUNT = 16;
 constexpr size_t BRANCH_COUNT = 2;
 /* In the order of the pipeline. */
 extern struct stage stages[STAGE_COUNT];
-extern const struct stage *const stage_fan_in;
-/* The stages whose results it gets. */
+extern struct stage *const stage_detect;
+/* The stages whose results on_all gets. */
 extern const struct stage *const stage_branches[BRANCH_COUNT];
 
 void stages_draw();

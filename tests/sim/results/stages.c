@@ -2,7 +2,8 @@
  *
  *     raw/ -> calibrate -> split -> merge        tags/ -> weigh, which joins raw/a or cal/a -> alarm
  *     raw/ -> width and (tint ->) colour -> decide        raw/ -> latch, which also deletes
- *     raw/ -> peak, whose results have other times        two stages of windows over those prefixes, which may join */
+ *     raw/ -> peak, whose results have other times        two stages of windows over those prefixes, which may join
+ *     raw/ -> detect, which writes lists and crops -> classify -> answer */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -31,17 +32,22 @@ static const char *name_of(const struct sluice_lambda_object *object)
 }
 
 /* `time_ns` 0: the event's. */
+static int put_text(const struct stage_code *code, struct sluice_context *context, const char *name, const char *text,
+                    uint64_t time_ns)
+{
+    char key[KEY_BYTES];
+    (void)snprintf(key, sizeof(key), "%s%s", code->stage->output, name);
+    const struct sluice_lambda_write write = {
+        .key = key, .value = text, .size = strlen(text), .content_type = "text/plain", .object_time_ns = time_ns};
+    return code->host->write(context, &write);
+}
+
 static int put(const struct stage_code *code, struct sluice_context *context, const char *name, int64_t value,
                uint64_t time_ns)
 {
-    char key[KEY_BYTES], text[24];
-    (void)snprintf(key, sizeof(key), "%s%s", code->stage->output, name);
-    const struct sluice_lambda_write write = {.key = key,
-                                              .value = text,
-                                              .size = (uint64_t)snprintf(text, sizeof(text), "%" PRId64, value),
-                                              .content_type = "text/plain",
-                                              .object_time_ns = time_ns};
-    return code->host->write(context, &write);
+    char text[24];
+    (void)snprintf(text, sizeof(text), "%" PRId64, value);
+    return put_text(code, context, name, text, time_ns);
 }
 
 /* Some readings have no result, and some corrections leave it as it is. */
@@ -104,9 +110,10 @@ static int add(void *arg, const struct sluice_lambda_object *object)
     return 0;
 }
 
-static int weigh(struct sluice_context *context, const struct sluice_event *event, void *closure)
+/* Adds the readings of the stage's other key, if it has one. */
+static int join(const struct stage_code *code, struct sluice_context *context, const struct sluice_event *event,
+                struct sum *sum)
 {
-    const struct stage_code *code = closure;
     const uint64_t time_ns = event->object.object_time_ns;
     const uint32_t kind = code->stage->query;
     const struct sluice_query query = {.size = sizeof(query),
@@ -117,10 +124,17 @@ static int weigh(struct sluice_context *context, const struct sluice_event *even
                                        .tolerance_ns = kind == SLUICE_QUERY_NEAREST ? REACH_NS : 0,
                                        .from_ns = kind == SLUICE_QUERY_RANGE ? time_ns - REACH_NS : 0,
                                        .to_ns = kind == SLUICE_QUERY_RANGE ? time_ns + REACH_NS : 0};
+    const int result = query.key != nullptr ? code->host->query(context, &query, add, sum) : 0;
+    return result == SLUICE_LAMBDA_NOT_FOUND ? 0 : result;
+}
+
+static int weigh(struct sluice_context *context, const struct sluice_event *event, void *closure)
+{
+    const struct stage_code *code = closure;
     struct sum sum = {};
-    const int result = code->host->query(context, &query, add, &sum);
+    const int result = join(code, context, event, &sum);
     if (result != 0 || sum.count == 0)
-        return result == SLUICE_LAMBDA_NOT_FOUND ? 0 : result;
+        return result;
     return put(code, context, name_of(&event->object), sum.total + value_of(&event->object) + code->version, 0);
 }
 
@@ -162,7 +176,63 @@ static int decide(struct sluice_context *context, const struct sluice_event *eve
     return put(code, context, name_of(&inputs[0]), 10000 * value_of(&inputs[0]) + second, 0);
 }
 
-enum { CALIBRATE, SPLIT, MERGE, WEIGH, ALARM, WIDTH, TINT, COLOUR, DECIDE, LATCH, PEAK, TOTAL, SUM };
+/* Up to two lists, "lKEY0" and "lKEY1", with up to two crops each, as "cKEY10". */
+static int detect(struct sluice_context *context, const struct sluice_event *event, void *closure)
+{
+    const struct stage_code *code = closure;
+    struct sum sum = {.total = value_of(&event->object)};
+    int result = join(code, context, event, &sum);
+    for (int list = 0; list < 2 && result == 0 && sum.total % (7 - 5 * list) != 0; list++) {
+        char name[KEY_BYTES / 2], text[KEY_BYTES * 2] = "[";
+        for (int crop = 0; crop < 2 && result == 0; crop++) {
+            if ((sum.total >> (1 + 2 * list + crop) & 1) == 0)
+                continue;
+            (void)snprintf(name, sizeof(name), "c%s%d%d", name_of(&event->object), list, crop);
+            (void)snprintf(text + strlen(text), KEY_BYTES, "%s\"%s\"", text[1] != '\0' ? "," : "", name);
+            result = put(code, context, name, sum.total + crop, 0);
+        }
+        (void)snprintf(text + strlen(text), 2, "]");
+        (void)snprintf(name, sizeof(name), "l%s%d", name_of(&event->object), list);
+        result = result ?: put_text(code, context, name, text, 0);
+    }
+    return result;
+}
+
+static int classify(struct sluice_context *context, const struct sluice_event *event, void *closure)
+{
+    struct sum sum = {.total = value_of(&event->object)};
+    return join(closure, context, event, &sum) ?: put(closure, context, name_of(&event->object), sum.total / 2, 0);
+}
+
+/* The results decide on the answer's key, and on whether there is one. */
+static int answer(struct sluice_context *context, const struct sluice_event *event, void *closure)
+{
+    char name[KEY_BYTES / 2];
+    int64_t value = 1;
+    for (size_t i = 1; i < event->input_count; i++)
+        value += event->inputs[i].version != 0 ? value_of(&event->inputs[i]) : 9999;
+    (void)snprintf(name, sizeof(name), "%s%s", name_of(event->inputs), value % 2 == 0 ? "even" : "odd");
+    return value % 5 == 0 ? 0 : put(closure, context, name, value, 0);
+}
+
+enum {
+    CALIBRATE,
+    SPLIT,
+    MERGE,
+    WEIGH,
+    ALARM,
+    WIDTH,
+    TINT,
+    COLOUR,
+    DECIDE,
+    DETECT,
+    CLASSIFY,
+    ANSWER,
+    LATCH,
+    PEAK,
+    TOTAL,
+    SUM
+};
 
 struct stage stages[STAGE_COUNT] = {
     [CALIBRATE] = {"calibrate", STAGE_EVENTS, calibrate, "raw/", "cal/"},
@@ -174,20 +244,25 @@ struct stage stages[STAGE_COUNT] = {
     [TINT] = {"tint", STAGE_EVENTS, calibrate, "raw/", "tints/", .is_in_branch = true},
     [COLOUR] = {"colour", STAGE_EVENTS, calibrate, "raw/", "colours/", .is_in_branch = true},
     [DECIDE] = {"decide", STAGE_FAN_IN, decide, "raw/", "verdicts/"},
+    [DETECT] = {"detect", STAGE_EVENTS, detect, "raw/", "found/", .is_in_branch = true},
+    [CLASSIFY] = {"classify", STAGE_EVENTS, classify, "found/c", "classes/", .before = &stages[DETECT],
+                  .is_in_branch = true},
+    [ANSWER] = {"answer", STAGE_LISTS, answer, "raw/", "answers/", .before = &stages[CLASSIFY]},
     [LATCH] = {"latch", STAGE_EVENTS, latch, "raw/", "latches/", .deletes = true},
     [PEAK] = {"peak", STAGE_EVENTS, peak, "raw/", "peaks/", .merges = true},
     [TOTAL] = {"total", STAGE_WINDOWS, total, nullptr, "totals/"},
     [SUM] = {"sum", STAGE_WINDOWS, total, nullptr, "sums/"},
 };
 
-const struct stage *const stage_fan_in = &stages[DECIDE];
+struct stage *const stage_detect = &stages[DETECT];
 const struct stage *const stage_branches[BRANCH_COUNT] = {&stages[WIDTH], &stages[COLOUR]};
 
 static void draw_window(struct stage *self)
 {
     const struct stage *earlier = &stages[draw_below((uint64_t)(self - stages))];
     self->is_used = one_in(3);
-    self->input = earlier->is_used && earlier->kind != STAGE_WINDOWS ? earlier->output : "raw/";
+    self->input =
+        earlier->is_used && earlier->kind != STAGE_WINDOWS && earlier != stage_detect ? earlier->output : "raw/";
     self->step_ns = (2 + draw_below(6)) * TICK_OF_READINGS_NS;
     self->size_ns = self->step_ns * (1 + draw_below(2));
     self->joined = one_in(2) ? nullptr : one_in(2) ? "tags/a" : stages[CALIBRATE].is_used ? "cal/a" : "raw/a";
@@ -213,6 +288,21 @@ static void draw_fan_in()
     colour->query = SLUICE_QUERY_AT + (uint32_t)draw_below(3);
 }
 
+static void draw_lists()
+{
+    stages[DETECT].is_used = stages[CLASSIFY].is_used = stages[ANSWER].is_used = one_in(4);
+    stages[ANSWER].timeout_ns = one_in(4) ? SHORT_TIMEOUT_NS : 3600 * NS_PER_S;
+    if (stages[ANSWER].timeout_ns == SHORT_TIMEOUT_NS) {
+        stages[CLASSIFY].handle = calibrate;
+        return;
+    }
+    for (struct stage *each = &stages[DETECT]; each < &stages[ANSWER]; each++) {
+        each->joined = one_in(3) ? "tags/a" : nullptr;
+        each->kind = each->joined != nullptr ? STAGE_JOIN : STAGE_EVENTS;
+        each->query = SLUICE_QUERY_AT + (uint32_t)draw_below(3);
+    }
+}
+
 static void draw_options(struct stage *self)
 {
     const bool batches = self->kind <= STAGE_JOIN && one_in(4);
@@ -234,6 +324,7 @@ void stages_draw()
     stages[LATCH].is_used = one_in(3);
     stages[PEAK].is_used = one_in(3);
     draw_fan_in();
+    draw_lists();
     draw_window(&stages[TOTAL]);
     draw_window(&stages[SUM]);
     for (struct stage *each = stages; each < stages + STAGE_COUNT; each++) {
@@ -268,6 +359,8 @@ int sluice_lambda_initialize(const struct sluice_host *host, const char *config_
     const char *const branches[] = {stage_branches[0]->output, stage_branches[1]->output};
     if (stage->kind == STAGE_FAN_IN)
         return host->on_all(host, branches, BRANCH_COUNT, stage->timeout_ns, handle, code);
+    if (stage->kind == STAGE_LISTS)
+        return host->on_results(host, "found/l", stage->before->output, stage->timeout_ns, handle, code);
     if (stage->kind == STAGE_WINDOWS)
         return host->on_window(host, SLUICE_PREFIX, stage->input, stage->size_ns, stage->step_ns, handle, code);
     return host->watch(host, SLUICE_PREFIX, stage->input, handle, code);

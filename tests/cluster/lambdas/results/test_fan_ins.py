@@ -104,6 +104,46 @@ def test_the_answer_to_a_list_follows_its_results(cluster, timeout):
     assert site.value("answers") == 6 and "results_outdated" not in site.status("answer")
 
 
+SEGMENT = """
+@on_prefix("SITE/segments")
+def detect(segment, context):
+    for frame, value in enumerate(segment.decode()):
+        time_ns = segment.object_time_ns + frame * 10**9
+        context.put("SITE/lists", [f"{frame}"], event_time=time_ns)
+        context.put(f"SITE/crops/{frame}", value, event_time=time_ns)
+"""
+SCORE = """
+@on_prefix("SITE/crops/")
+def score(crop, context):
+    scale = context.get("SITE/scale", event_time=crop.event_time)
+    context.put(crop.key.replace("crops", "parts"), crop.decode() * scale.decode())
+"""
+ALARM = """
+from sluice_lambda import on_results
+@on_results("SITE/lists", "SITE/parts/", timeout=3600)
+def alarm(results, context):
+    for each in results.values():
+        if each.decode() >= 10:
+            context.put("SITE/alarms", each.decode())
+"""
+
+
+@pytest.mark.deep
+def test_each_list_of_an_origin_has_its_own_answer(site):
+    for name, code in ("detect", SEGMENT), ("score", SCORE), ("alarm", ALARM):
+        site.install(name, code)
+    site.load("scale", {0: 1, 2: 1, 3: 1})
+    site.load("segments", {1: [10, 20, 3]})
+    site.expect("alarms", {1: 10, 2: 20})
+    site.load("scale", {2: 0, 3: 5}, replace=True)
+    site.expect("alarms", {1: 10, 3: 15})
+    site.load("segments", {1: [1, 20, 4]}, replace=True)
+    site.expect("alarms", {3: 20})
+    site.load("segments", {1: [12]}, replace=True)
+    site.expect("alarms", {1: 12})
+    assert site.value("alarms") == 12 and "results_outdated" not in site.status("alarm")
+
+
 @pytest.mark.deep
 def test_its_state_sees_each_origin_once(site):
     answered(site, counts=True)

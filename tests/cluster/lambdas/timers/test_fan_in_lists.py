@@ -160,19 +160,18 @@ def test_each_list_runs_once_while_nodes_are_killed(tmp_path, language, manifest
 @pytest.mark.parametrize("options", [[], pytest.param(["--to", "now"], marks=pytest.mark.long)], ids=["in-order", "background"])
 def test_backfills_answer_each_list_with_its_own_results(tmp_path, options):
     def answered(expected):
-        cluster.wait_for(lambda: len(reports(cluster, "answer")) >= len(expected), PATIENCE_S, "answers are missing")
-        assert reports(cluster, "answer") == sorted(expected)
+        cluster.wait_for(lambda: reports(cluster, "answer") == sorted(expected), PATIENCE_S, "the answers differ",
+                         show=lambda: reports(cluster, "answer"))
 
     with Cluster(nodes=1) as cluster:
         stages(cluster)
         frames = play(cluster, [herd(3), [], herd(2)])
         cluster.wait_for(lambda: status(cluster, "classify")["events"] == 5 and not status(cluster, "classify")["queued"], PATIENCE_S, "crops wait")
         install(cluster, tmp_path, "py", PATIENT, "results", **{"from": str(frames[0][0])})
-        first = [answer(*each) for each in frames]
-        answered(first)
+        answered([answer(*each) for each in frames])
         install_lambda(cluster, "classify", CLASSIFY, config={"suffix": "2"})
-        cluster.cli("lambda", "set", "detect", "--from", f"{frames[0][0]}ns", *options)  # the same origins get second lists
-        answered(first + [answer(*each, suffix="2") for each in frames])
+        cluster.cli("lambda", "set", "detect", "--from", f"{frames[0][0]}ns", *options)  # it revises the lists
+        answered([answer(*each, suffix="2") for each in frames])
 
 
 @pytest.mark.deep
