@@ -1,5 +1,6 @@
 # Sluice. `make help` lists the targets. V=1 shows whole commands, BUILD=dir moves the output,
 # MODE=asan|tsan builds with sanitizers into a folder of their own below it, and MODE=lto with link-time optimization.
+# COMPILER_LAUNCHER=ccache compiles the objects through that program.
 BUILD ?= build
 MODE ?= release
 out := $(BUILD)$(if $(filter-out release,$(MODE)),/$(MODE))
@@ -121,15 +122,15 @@ $(out)/libraries-checked: scripts/check-libraries $(out)/flags
 	$(Q)$< $(CC) -D_GNU_SOURCE $(CPPFLAGS) $(CFLAGS) -isystem /usr/include/$(python) && touch $@
 
 $(out)/%.c.o: %.c $(out)/flags | $(proto_c)
-	$(call say,CC,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
+	$(call say,CC,$<)mkdir -p $(@D); $(COMPILER_LAUNCHER) $(CC) $(cflags) -c -o $@ $<
 $(out)/next/%.c.o: CFLAGS += -DSLUICE_RELEASE_NEXT
 $(out)/next/%.c.o: %.c $(out)/flags | $(proto_c)
-	$(call say,NEXT,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
+	$(call say,NEXT,$<)mkdir -p $(@D); $(COMPILER_LAUNCHER) $(CC) $(cflags) -c -o $@ $<
 $(out)/held/%.c.o: CFLAGS += -DSLUICE_RELEASE_HELD
 $(out)/held/%.c.o: %.c $(out)/flags | $(proto_c)
-	$(call say,HELD,$<)mkdir -p $(@D); $(CC) $(cflags) -c -o $@ $<
+	$(call say,HELD,$<)mkdir -p $(@D); $(COMPILER_LAUNCHER) $(CC) $(cflags) -c -o $@ $<
 $(out)/%.cc.o: %.cc $(out)/flags | $(proto_c)
-	$(call say,CXX,$<)mkdir -p $(@D); $(CXX) $(cxxflags) -c -o $@ $<
+	$(call say,CXX,$<)mkdir -p $(@D); $(COMPILER_LAUNCHER) $(CXX) $(cxxflags) -c -o $@ $<
 $(out)/gen/%.pb-c.c: %.proto
 	$(call say,PROTO,$<)mkdir -p $(out)/gen; protoc-c --c_out=$(out)/gen $<
 # What gRPC's reflection answers from (protocol/descriptors.h): all descriptors as one C array.
