@@ -247,14 +247,16 @@ static bool is_affected(const struct group *self, const struct sluice_object *ev
 }
 
 /* The run finds out itself whether a correction has superseded it. */
-static bool is_event(const struct map_lambda *lambda, const struct sluice_object *version)
+static bool is_event(const struct map_lambda *lambda, const struct sluice_object *version, bool of_windows)
 {
     const char *filter = lambda->options.label;
-    return !version->deleted && !wire_key_internal(version->key, version->key_size) &&
+    const bool takes_delete = !of_windows && lambda->options.deletes != 0;
+    return (!version->deleted || takes_delete) && !wire_key_internal(version->key, version->key_size) &&
            !labels_have(version->labels, version->labels_size, WITHDRAWS_LABEL) &&
            !labels_have(version->labels, version->labels_size, REINSTATED_LABEL) &&
            !labels_have(version->labels, version->labels_size, RESTATED_LABEL) &&
-           (filter[0] == '\0' || sluice_labels_match(filter, strlen(filter), version->labels, version->labels_size));
+           (filter[0] == '\0' || version->deleted ||
+            sluice_labels_match(filter, strlen(filter), version->labels, version->labels_size));
 }
 
 struct range_request {
@@ -338,7 +340,7 @@ static bool repeat_watched(struct requests *requests, const struct group *group,
         sluice_answer_free(before);
         for (size_t i = 0; good && i < page->object_count; i++) {
             const struct sluice_object *each = &page->objects[i];
-            if (!is_event(self->lambda, each) || !pattern_match(pattern, each->key, each->key_size) ||
+            if (!is_event(self->lambda, each, has_windows) || !pattern_match(pattern, each->key, each->key_size) ||
                 !(has_windows ? stands_for_windows(seen, window, each) : is_affected(group, each)))
                 continue;
             requests->items[requests->count++] =

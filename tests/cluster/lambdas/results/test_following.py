@@ -361,3 +361,23 @@ def peak(block, context):
     site.client.withdraw(f"{site.name}/blocks", PAST + 20 * SECOND, PAST + 20 * SECOND)
     site.expect("peaks", {12: 3})
     site.cluster.wait_for(lambda: site.value("peaks") == 3, 30)
+
+
+LEAVE = """
+@on_prefix("SITE/present/")
+def leave(animal, context):
+    if animal.deleted and (scale := context.get("SITE/scale", event_time=animal.event_time)):
+        context.put("SITE/weights", scale.decode())
+"""
+
+
+@pytest.mark.deep
+def test_a_join_whose_event_is_a_delete_follows(site):
+    site.install("leave", LEAVE, "--deletes")
+    site.load("scale", {0: 10})
+    site.client.put(f"{site.name}/present/bella", 1)
+    site.client.delete(f"{site.name}/present/bella")
+    site.cluster.wait_for(lambda: site.value("weights") == 10, 30, "the delete has no result")
+    site.load("scale", {5: 20})
+    site.cluster.wait_for(lambda: [value for _, value in site.read("weights")] == [20], 30, "the result stays", show=lambda: site.read("weights"))
+    assert site.value("weights") == 20
