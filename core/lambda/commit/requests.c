@@ -105,7 +105,8 @@ static void set_origin(struct lambda__event *event)
     struct run_origin *origin = &event->outbox.origin;
     const bool is_beside_live = backfilled_to(event) != 0;
     *origin = event->origin;
-    if (is_beside_live || (event->replays && !lambda__event_resumed(event)))
+    const bool revises_answer = (event->lambda->timed & LAMBDA__FAN_IN) != 0 && lambda__event_revises(event);
+    if (is_beside_live || revises_answer || (event->replays && !lambda__event_resumed(event)))
         origin->cycle_hops |= RUN_ORIGIN_BACKGROUND;
     if (!is_beside_live && run_origin_yields(origin) &&
         (builds_on_earlier_runs(event) || may_total_in_variables(event)))
