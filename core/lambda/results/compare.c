@@ -93,27 +93,33 @@ bool compare__results(const struct earlier *self)
     return true;
 }
 
-/* Returns the next model, or else the next read. */
-static int next_item(struct evidence_reader *reader, bool of_models, struct evidence_item *out)
+static bool is_among(const struct evidence_item *item, enum compare_items items)
+{
+    return items == COMPARE_JOINS ? (item->marks & EVIDENCE_BY_EVENT_TIME) != 0
+                                  : (item->kind == EVIDENCE_MODEL) == (items == COMPARE_MODELS);
+}
+
+static int next_item(struct evidence_reader *reader, enum compare_items items, struct evidence_item *out)
 {
     int more;
-    while ((more = evidence_next(reader, out)) == 1 && (out->kind == EVIDENCE_MODEL) != of_models)
+    while ((more = evidence_next(reader, out)) == 1 && !is_among(out, items))
         continue;
     return more;
 }
 
 /* A read of many keys does not name their versions, so it may always differ. */
-bool compare__evidence(const uint8_t *left, const uint8_t *right, bool of_models)
+bool compare__evidence(const uint8_t *left, const uint8_t *right, enum compare_items items)
 {
+    const bool of_models = items == COMPARE_MODELS;
     struct evidence_reader readers[2];
     struct evidence_head heads[2];
     struct evidence_item a, b;
     if (!evidence_open(&readers[0], left, &heads[0]) || !evidence_open(&readers[1], right, &heads[1]) ||
-        (!of_models && heads[0].omitted + heads[1].omitted > 0))
+        (items == COMPARE_READS && heads[0].omitted + heads[1].omitted > 0))
         return false;
     for (;;) {
-        const int more = next_item(&readers[0], of_models, &a);
-        const int other = next_item(&readers[1], of_models, &b);
+        const int more = next_item(&readers[0], items, &a);
+        const int other = next_item(&readers[1], items, &b);
         if (more != 1 || other != 1)
             return of_models || (more == 0 && other == 0);
         const bool is_same_key = is_same_text(a.key, a.key_size, b.key, b.key_size);

@@ -12,7 +12,8 @@ bool compare__has_read_in_order(const uint8_t *evidence, const char *key);
 bool compare__built_on_order(const struct earlier *self);
 /* Once the puts have their targets: are they just the earlier results? It blocks. */
 bool compare__results(const struct earlier *self);
-/* Have the two runs used the same models, or else read the same versions? */
-bool compare__evidence(const uint8_t *left, const uint8_t *right, bool of_models);
+enum compare_items { COMPARE_READS, COMPARE_JOINS, COMPARE_MODELS };
+/* Do two records of evidence show the same reads, the same reads by event time, or the same models? */
+bool compare__evidence(const uint8_t *left, const uint8_t *right, enum compare_items items);
 
 #endif

@@ -415,16 +415,19 @@ static enum sluice_status revise(struct revision *self)
         leave_outdated(context);
         return SLUICE_OK;
     }
-    if (self->kind == REVISION_REINSTATED) /* its reading is the same, so its results stay */
-        return SLUICE_OK;
     const uint8_t *evidence = earlier->results != nullptr ? earlier->results->evidence : nullptr;
+    if (self->kind == REVISION_REINSTATED) /* its reading is the same, so only its joins can take results back */
+        return evidence == nullptr || compare__evidence(evidence, context->outbox.evidence, COMPARE_JOINS)
+                   ? SLUICE_OK
+                   : earlier__retract_rest(earlier);
     if (self->kind == REVISION_REPEAT && evidence != nullptr) {
-        if (compare__evidence(evidence, context->outbox.evidence, false)) { /* a model need not be deterministic */
+        if (compare__evidence(evidence, context->outbox.evidence,
+                              COMPARE_READS)) { /* a model need not be deterministic */
             drop_writes(&context->outbox, is_any);
             return SLUICE_OK;
         }
         if (!compare__evidence(evidence, context->outbox.evidence,
-                               true)) { /* its model is gone, or a replay had pinned it */
+                               COMPARE_MODELS)) { /* its model is gone, or a replay had pinned it */
             leave_outdated(context);
             return SLUICE_OK;
         }
