@@ -186,8 +186,12 @@ static bool is_held_up(const struct lambda__event *event)
 static bool awaits_outputs(const struct lambda__event *event)
 {
     const struct lambda_feed *feed = event->item.feed;
-    for (const struct lambda__event *each = lambda__event_revises(event) ? feed->oldest : event;
-         each != event && lambda__event_number(each) < feed->fresh; each = each->newer)
+    if (!lambda__event_revises(event))
+        return false;
+    if (event->lambda->absent && lambda__outputs_hold_cursors(&feed->slot->outputs)) /* another node will run it */
+        return true;
+    for (const struct lambda__event *each = feed->oldest; each != event && lambda__event_number(each) < feed->fresh;
+         each = each->newer)
         if (lambda__event_inherited(each) && !lambda__event_sends(each) && !is_held_up(each))
             return true;
     return false;
@@ -209,7 +213,8 @@ static bool held_back(struct lambda__event *event)
                                                                              : 0;
     uint64_t due = 0;
     if (pause_ns != 0) {
-        lambda__event_wait(event, pause_ns == UPGRADE_NS ? LAMBDA__FOR_RETRY : LAMBDA__FOR_EARLIER, lambda__delivery(event)->now_ns + pause_ns);
+        lambda__event_wait(event, pause_ns == UPGRADE_NS ? LAMBDA__FOR_RETRY : LAMBDA__FOR_EARLIER,
+                           lambda__delivery(event)->now_ns + pause_ns);
         return true;
     }
     if (lambda__joins(lambda) && lambda__join_holds(event))
