@@ -33,13 +33,19 @@ static bool cover_all(const json_t *known, const json_t *more)
     return true;
 }
 
+/* All windows of a lambda have the same `first_ns`, so only `since_ns` shows that one has run earlier. */
+static bool has_read_earlier(const struct joins *known, const struct joins *more)
+{
+    return json_array_size(more->keys) > 0 && more->first_ns == known->first_ns && more->since_ns < known->since_ns;
+}
+
 bool joins_cover(const json_t *json, const struct joins *more)
 {
     struct joins known;
-    return joins_read(json, &known) && more->ahead_ns <= known.ahead_ns && more->behind_ns <= known.behind_ns &&
-           more->near_ns <= known.near_ns && more->lead_ns <= known.lead_ns && more->early_ns <= known.early_ns &&
-           more->late_ns <= known.late_ns && more->first_ns >= known.first_ns && cover_all(known.keys, more->keys) &&
-           cover_all(known.removed, more->removed);
+    return joins_read(json, &known) && !has_read_earlier(&known, more) && more->ahead_ns <= known.ahead_ns &&
+           more->behind_ns <= known.behind_ns && more->near_ns <= known.near_ns && more->lead_ns <= known.lead_ns &&
+           more->early_ns <= known.early_ns && more->late_ns <= known.late_ns && more->first_ns >= known.first_ns &&
+           cover_all(known.keys, more->keys) && cover_all(known.removed, more->removed);
 }
 
 /* Rounded up to a power of two, so that durations which vary cause few changes of the map. */
