@@ -451,7 +451,15 @@ static enum sluice_status is_void(const struct revision *self, struct sluice_con
     if (self->kind != REVISION_NONE || event->timer || event->replays || event->object_time == WITHDRAWAL_TIME ||
         (context->lambda->timed & LAMBDA__FAN_IN) != 0)
         return SLUICE_OK;
-    return earlier__is_superseded(context, lambda__event_key(event), event->object_time, event->version, out);
+    /* A join that waits may read more than it first did, and a repeat or a reinstatement may have written that. */
+    struct earlier own = {
+        .context = context, .key = lambda__event_key(event), .from = event->object_time, .to = event->object_time};
+    enum sluice_status status = earlier__trace(&own, event->version);
+    if (status == SLUICE_OK && !own.is_superseded && lambda__joins(context->lambda) && context->batch == nullptr)
+        status = earlier__search_outputs(&own);
+    *out = own.is_superseded || own.results != nullptr;
+    bytes_free(&own.events);
+    return status;
 }
 
 bool revision__finish(struct revision *self, struct sluice_context *context)
