@@ -166,6 +166,8 @@ static enum sluice_status create_next(struct versions *self)
     }
     next->jumps = true;
     self->next = next;
+    self->next_applied = self->applied;
+    self->next_time = self->time;
     self->copying = true;
     self->position = self->applied;
     return SLUICE_OK;

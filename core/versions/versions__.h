@@ -92,11 +92,12 @@ struct versions {
     /* A snapshot that is being taken in: everything up to `position` has come. Beyond `held` the store has nothing: an
      * attempt that did not count may have come further. 0: nothing. */
     uint64_t position, position_time, held;
-    struct hot *next;   /* without a store: what will take the place of `hot` */
-    bool copying;       /* `next` lacks a part of `hot` yet */
-    bool defers_flush;  /* see versions_ingest_defer_flush */
-    uint64_t gaps;      /* revisions up to here may be left out */
-    uint64_t compacted; /* so far by this process */
+    struct hot *next;                 /* without a store: what will take the place of `hot` */
+    bool copying;                     /* `next` lacks a part of `hot` yet */
+    uint64_t next_applied, next_time; /* when `next` was begun; the log's later entries reach only `hot` */
+    bool defers_flush;                /* see versions_ingest_defer_flush */
+    uint64_t gaps;                    /* revisions up to here may be left out */
+    uint64_t compacted;               /* so far by this process */
     struct versions__built built[VERSIONS_BUILT_SLOTS];
     uint64_t built_bytes;
     uint64_t damaged;                    /* see versions_damaged */

@@ -274,7 +274,9 @@ enum sluice_status survivors_take(struct versions *self, uint64_t token, struct 
     if (state->token != token && page.after.size == 0) {
         survivors__forget(self);
         state->token = token;
-        state->complete = self->time >= page.head.safe_time && self->applied >= page.head.safe_revision;
+        const bool has_copy = self->next != NULL;
+        state->complete = (has_copy ? self->next_time : self->time) >= page.head.safe_time &&
+                          (has_copy ? self->next_applied : self->applied) >= page.head.safe_revision;
     }
     if (survivors_complete(self, token))
         return SLUICE_OK;

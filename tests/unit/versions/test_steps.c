@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/base/random.h"
+#include "core/versions/replication/survivors.h"
 #include "core/versions/versions__.h"
 #include "tests/unit/versions/twin.h"
 
@@ -96,6 +97,26 @@ Test(steps, a_snapshot_in_memory_is_prepared_and_compacted_in_steps)
         cr_assert_eq(versions_by_version(versions, slice_of("key"), number, true, &version), SLUICE_OK);
         twin_expect(&version, "key", number, number, "value");
     }
+    twin_close(&twin);
+}
+
+Test(steps, the_copy_loses_a_key_whose_delete_only_the_log_has_brought)
+{
+    struct twin twin;
+    struct version version;
+    uint64_t position = 0;
+    twin_open(&twin, TWIN_MEMORY);
+    struct versions *versions = twin.versions;
+    twin_put(&twin, "key", 1, "value");
+    cr_assert_eq(versions_ingest_begin(versions, false, &position), SLUICE_OK);
+    const struct entry later = {
+        .index = 3, .time = twin.time + 1000, .epoch = versions->epoch, .group = versions->group, .kind = ENTRY_NOOP};
+    cr_assert_eq(versions_ingest_entry(versions, &later, NULL, 0), SLUICE_OK);
+    twin_delete(&twin, "key", 2);
+    const struct survivors_head none = {.cutoff = twin.time, .applied = later.index, .safe_time = twin.time};
+    cr_assert_eq(survivors_take(versions, 1, (struct slice){&none, sizeof(none)}, STEPS), SLUICE_OK);
+    cr_assert_eq(versions_ingest_finish(versions, later.index, later.time, NULL, 0), SLUICE_OK);
+    cr_assert_eq(versions_latest(versions, slice_of("key"), false, &version), SLUICE_NOT_FOUND);
     twin_close(&twin);
 }
 
