@@ -4,6 +4,7 @@
  * 2. If an earlier leader may have committed a run of it, the feed looks for that commit.
  * 3. A join, the throttle of a long chain, or a batch that is not full may make it wait. */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "core/lambda/commit/commit__.h"
 #include "core/lambda/delivery/join__.h"
@@ -182,19 +183,25 @@ static bool is_held_up(const struct lambda__event *event)
                                      runner->wait != LAMBDA__FOR_EARLIER && runner->wait != LAMBDA__FOR_BATCH);
 }
 
-/* The commit of an earlier leader's run may be all that knows of an output, where this run must look for results. */
-static bool awaits_outputs(const struct lambda__event *event)
+bool lambda__outputs_recover(const struct lambda_feed *feed, const struct lambda__event *before)
 {
-    const struct lambda_feed *feed = event->item.feed;
-    if (!lambda__event_revises(event))
-        return false;
-    if (event->lambda->absent && lambda__outputs_hold_cursors(&feed->slot->outputs)) /* another node will run it */
-        return true;
-    for (const struct lambda__event *each = feed->oldest; each != event && lambda__event_number(each) < feed->fresh;
+    for (const struct lambda__event *each = feed->oldest;
+         each != before && each->time <= feed->inherited &&
+         (feed->fresh == 0 || lambda__event_number(each) < feed->fresh);
          each = each->newer)
         if (lambda__event_inherited(each) && !lambda__event_sends(each) && !is_held_up(each))
             return true;
-    return false;
+    return before == NULL && feed->state == LAMBDA__FEEDING && feed->fresh != 0 &&
+           MAX(feed->taken, feed->passed_seen) < run_event_revision(feed->fresh - 1);
+}
+
+/* A revision looks for results at all outputs, and another node knows only those of the map. */
+static bool awaits_outputs(const struct lambda__event *event)
+{
+    const struct lambda_feed *feed = event->item.feed;
+    return lambda__event_revises(event) &&
+           ((event->lambda->absent && lambda__outputs_hold_cursors(&feed->slot->outputs)) ||
+            lambda__outputs_recover(feed, event));
 }
 
 /* Until all nodes are upgraded, a run can neither find its earlier results nor leave newer ones current. */

@@ -8,6 +8,7 @@
 
 struct lambda__event;
 struct lambda__outbox;
+struct lambda_feed;
 
 /* Under the host's lock. */
 struct lambda__outputs {
@@ -45,5 +46,8 @@ bool lambda__outputs_adopt(const struct lambda__event *event, const char *text, 
 void lambda__outputs_compare(struct lambda__outputs *self);
 /* The event's run has returned these writes. */
 void lambda__outputs_note(const struct lambda__event *event, const struct lambda__outbox *outbox);
+/* gates.c: may an earlier leader's commit, which the feed has yet to read, be all that knows of an output? It looks at
+ * the events before that one, or with NULL at all. */
+bool lambda__outputs_recover(const struct lambda_feed *feed, const struct lambda__event *before);
 
 #endif

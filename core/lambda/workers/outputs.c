@@ -121,9 +121,12 @@ uint64_t lambda_host_outputs_epoch(struct lambda_host *self, const char *name)
 {
     pthread_mutex_lock(&self->lock);
     const struct lambda__slot *slot = lambda__slot_find(self, name);
-    const uint64_t epoch = slot == NULL || slot->outputs.written == NULL ? 0
-                           : slot->outputs.has_unlisted                  ? INT64_MAX
-                                                                         : self->map_epoch;
+    bool is_unlisted = slot != NULL && slot->outputs.has_unlisted;
+    for (const struct lambda_feed *feed = slot != NULL ? slot->feeds : NULL; feed != NULL; feed = feed->next)
+        is_unlisted = is_unlisted || lambda__outputs_recover(feed, NULL);
+    const uint64_t epoch = is_unlisted                                     ? INT64_MAX
+                           : slot == NULL || slot->outputs.written == NULL ? 0
+                                                                           : self->map_epoch;
     pthread_mutex_unlock(&self->lock);
     return epoch;
 }
