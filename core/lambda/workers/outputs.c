@@ -43,6 +43,15 @@ static bool reaches_fan_in(const struct map *map, const struct map_lambda *lambd
     return false;
 }
 
+/* The map does not know where the results of such a stage will go. */
+static bool reaches_silent_stage(const struct map *map, const struct map_lambda *lambda)
+{
+    for (const struct map_lambda *each = map->lambdas; each < map->lambdas + map->lambda_count; each++)
+        if (each != lambda && each->outputs == NULL && stages_reaches(map, lambda, each))
+            return true;
+    return false;
+}
+
 /* A fan-in needs all of its inputs again if one of them changes. A replacing backfill would take a result that stays
  * for that of the superseded event. */
 static bool rewrites_equal(const struct map *map, const struct map_lambda *lambda)
@@ -50,7 +59,7 @@ static bool rewrites_equal(const struct map *map, const struct map_lambda *lambd
     for (const struct map_background *each = &lambda->background; each != NULL; each = each->next)
         if (replace_is_pending(each))
             return true;
-    return reaches_fan_in(map, lambda);
+    return reaches_fan_in(map, lambda) || (reaches_fan_in(map, NULL) && reaches_silent_stage(map, lambda));
 }
 
 /* The reads from before an upgrade or a restore are not noted. A lambda that only counts what it misses is therefore
