@@ -149,7 +149,7 @@ enum lambda__wait {
     LAMBDA__FOR_BATCH,    /* to fill */
     LAMBDA__FOR_THROTTLE, /* of a long chain */
     LAMBDA__FOR_RETRY,
-    LAMBDA__FOR_EARLIER, /* runs, whose results it must find */
+    LAMBDA__FOR_EARLIER,  /* runs, whose results it must find */
     LAMBDA__FOR_STATE,    /* until another line's change of `name` is finished. This wait has no alarm */
     LAMBDA__FOR_BRANCHES, /* of the same fan-in; see branches.c */
 };
