@@ -418,11 +418,13 @@ int fan_in__list_again(struct sluice_context *context, const struct lambda__watc
         if (result == 0)
             take_all(&results, timer->timed.span, due, &parsed[i]);
     }
-    *first = parsed[own];
     bool is_superseded = false;
-    result = result ?: fan_in__is_superseded(context, first->first, &is_superseded, &counting->is_over);
-    if (result != 0 || why != NULL || is_superseded)
+    result = result ?: fan_in__is_superseded(context, &lists.each[own].input, &is_superseded, &counting->is_over);
+    if (result != 0 || (why != NULL && !is_superseded)) /* such a list is parked, and the earlier answer stays */
         return result;
+    *first = parsed[own];
+    if (is_superseded)
+        return 0;
     return list_parse(context, &prefixes[1], first->first, counting, &why)
                ?: take_counting(context, parsed, own, &results, counting);
 }
