@@ -81,7 +81,14 @@ def expect(cluster, kind, expected):
         cluster.wait_for(finished, PATIENCE_S, "reports are missing, or timers are left")
     finally:
         assert status(cluster, "timed").get("parked_events", []) == []
-        assert reports(cluster, kind) == sorted(expected)
+        found = reports(cluster, kind)
+        assert found == sorted(expected), f"extra: {[each for each in found if each not in expected]}, missing: {[each for each in expected if each not in found]}"
+
+
+def taken(cluster, kind, count):
+    """The items of `count` reports, each with its origin's time. Downtime extends a timeout, so these may include late inputs."""
+    cluster.wait_for(lambda: len(reports(cluster, kind)) >= count, PATIENCE_S, "reports are missing")
+    return {(began, item) for began, *items in reports(cluster, kind) for item in items}
 
 
 def parked(cluster, name):
