@@ -21,7 +21,8 @@ bool follower__next_slice(struct follower *self, struct change *change, struct s
     if (!follower__neighbor(self, change->key, change->from, false, &next))
         return false;
     const uint64_t end = next.time != 0 ? next.time : follower__present(self, change);
-    out->from = change->to + 1;
+    /* A delete that was retracted may have made that of another event with the same time unnecessary. */
+    out->from = change->to == change->from && own.time < change->from ? change->from : change->to + 1;
     out->to = MIN(end, change->to + MAX(FIRST_SLICE_NS, change->to - change->from));
     change->to = MAX(change->to, out->to);
     *stays = out->to < end;
