@@ -51,14 +51,34 @@ bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *
     return *end == '\0';
 }
 
-uint64_t labels_target(const char *labels, size_t size)
+/* The number that follows `sign` in the value of REPLACES_LABEL; 0: there is none. */
+static uint64_t number_after(const char *labels, size_t size, char sign)
 {
     struct sluice_label label;
     char text[RANGE_TEXT_BYTES] = "";
     if (!sluice_labels_find(labels, size, REPLACES_LABEL, &label) || label.value_size >= sizeof(text))
         return 0;
     memcpy(text, label.value, label.value_size);
-    return text[0] == '@' ? strtoull(text + 1, nullptr, 10) : 0;
+    const char *found = strchr(text, sign);
+    return found != nullptr ? strtoull(found + 1, nullptr, 10) : 0;
+}
+
+uint64_t labels_target(const char *labels, size_t size)
+{
+    return number_after(labels, size, '@');
+}
+
+uint64_t labels_relabeled(const char *labels, size_t size)
+{
+    return number_after(labels, size, '+');
+}
+
+bool labels_add_relabel(struct stored_labels *self, uint64_t target, uint64_t number)
+{
+    char text[RANGE_TEXT_BYTES];
+    const size_t size = (size_t)snprintf(text, sizeof(text), "@%" PRIu64 "+%" PRIu64, target, number);
+    return stored_labels_add(self, &(struct sluice_label){REPLACES_LABEL, strlen(REPLACES_LABEL), text, size}) ==
+           nullptr;
 }
 
 bool labels_add_revision(struct stored_labels *self, uint64_t target, bool retracts)
@@ -85,5 +105,6 @@ bool type_retracts(const char *field, size_t size)
 
 bool labels_are_of_target(const char *labels, size_t size, uint64_t time, uint64_t target)
 {
-    return time == target || sluice_labels_source_time(labels, size) == target;
+    return time == target || sluice_labels_source_time(labels, size) == target ||
+           (labels_relabeled(labels, size) != 0 && labels_target(labels, size) == target);
 }

@@ -8,7 +8,10 @@
  * version has taken over the fields of that one, and a bulk write stores it only if that is still the last of them.
  *
  * With the value @TIME it is a *revision*, and supersedes only its *target*: the version with that commit timestamp or
- * source time. Version numbers would differ in a mirror. */
+ * source time. Version numbers would differ in a mirror.
+ *
+ * With @TIME+NUMBER it is a *relabel*: a copy of version NUMBER with other labels. Its target is the reading's first
+ * version, and whatever supersedes that supersedes its relabels too. */
 #define REPLACES_LABEL "sluice/replaces"
 /* The version is no reading, and supersedes the earlier versions in a range of event times: FROM-TO in nanoseconds.
  * Without a range it is a *retraction*: an empty revision, which takes back its target. */
@@ -44,6 +47,10 @@ bool labels_withdrawal(const char *labels, size_t size, struct withdrawn_range *
 uint64_t labels_target(const char *labels, size_t size);
 /* False: the marks do not fit. */
 [[nodiscard]] bool labels_add_revision(struct stored_labels *self, uint64_t target, bool retracts);
+/* The NUMBER of a relabel; 0: they are not those of one. */
+uint64_t labels_relabeled(const char *labels, size_t size);
+/* False: the mark does not fit. */
+[[nodiscard]] bool labels_add_relabel(struct stored_labels *self, uint64_t target, uint64_t number);
 bool labels_retract(const char *labels, size_t size);
 /* The same for a stored content type. */
 bool type_retracts(const char *field, size_t size);

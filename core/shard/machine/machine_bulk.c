@@ -106,6 +106,25 @@ static enum sluice_status check_merge_outdated(const struct machine *self, const
     return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
 }
 
+/* A relabel must copy the last reading of its time, which must still count. */
+static enum sluice_status check_relabel_outdated(const struct machine *self, const struct wire_operation_view *view,
+                                                 uint64_t number, bool *out)
+{
+    struct version copied;
+    uint64_t last = 0;
+    enum sluice_status status = versions_by_version(
+        self->versions, (struct slice){view->key, view->operation->key_size}, number, false, &copied);
+    *out = true;
+    if (status != SLUICE_OK)
+        return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
+    status = versions_superseded(self->versions, &copied, out);
+    version_release(&copied);
+    if (status == SLUICE_OK && !*out)
+        status = find_last_tie(self, view, &last);
+    *out |= last > number;
+    return status;
+}
+
 static enum sluice_status check_time_taken(const struct machine *self, const struct wire_operation_view *view,
                                            bool *out)
 {
@@ -121,7 +140,11 @@ static enum sluice_status check_time_taken(const struct machine *self, const str
         (bulk_condition_of(put).guarded || self->imports >= IMPORTS_BACKDATED) && !machine__withdraws(self, put))
         status = versions_count_readings(self->versions, key, put->object_time, allowed + 1, &ties);
     *out = ties > allowed;
-    return status == SLUICE_OK && !*out && allowed > 0 ? check_merge_outdated(self, view, out) : status;
+    if (status != SLUICE_OK || *out || allowed == 0)
+        return status;
+    const struct stored_type type = stored_type_read(view->content_type, put->content_type_size);
+    const uint64_t relabeled = labels_relabeled(type.labels, type.labels_size);
+    return relabeled != 0 ? check_relabel_outdated(self, view, relabeled, out) : check_merge_outdated(self, view, out);
 }
 
 bool machine_is_backdated(const struct wire_operation_view *view)
@@ -173,6 +196,15 @@ static bool restates_remaining(const struct machine *self, const struct wire_ope
            labels_restated(type.labels, type.labels_size, view->operation->object_time);
 }
 
+/* A withdrawal can take the current value back in time while an import is under way. A relabel keeps its place. */
+static bool must_be_older(const struct machine *self, const struct wire_operation_view *view,
+                          const struct version *latest)
+{
+    const struct stored_type type = stored_type_read(view->content_type, view->operation->content_type_size);
+    return self->order == ORDER_COUNTS_LATE && (latest->flags & VERSION_CORRECTED) != 0 &&
+           !machine__withdraws(self, view->operation) && labels_relabeled(type.labels, type.labels_size) == 0;
+}
+
 /* Is the key's current value as a guarded put assumes? */
 static enum sluice_status check_current(const struct machine *self, const struct wire_operation_view *view, bool *holds)
 {
@@ -197,10 +229,11 @@ static enum sluice_status check_current(const struct machine *self, const struct
         version_release(&current);
         return status;
     }
+    const bool is_compared = !backdated || must_be_older(self, view, &current);
     if (condition.restates) {
         version_release(&current);
         status = versions_current(self->versions, key, latest, false, &current);
-    } else if (!backdated) {
+    } else if (is_compared) {
         status = versions_to_current(self->versions, key, false, &current);
     }
     if (status != SLUICE_OK)
@@ -214,7 +247,8 @@ static enum sluice_status check_current(const struct machine *self, const struct
         *holds =
             current.version == condition.follows && current.version < latest && current.value_size == put->value_size;
     else if ((current.flags & VERSION_TOMBSTONE) == 0)
-        *holds = backdated || put->object_time >= backdated_below(current.object_time, current.time);
+        *holds = backdated ? !is_compared || put->object_time <= current.object_time
+                           : put->object_time >= backdated_below(current.object_time, current.time);
     version_release(&current);
     return status;
 }

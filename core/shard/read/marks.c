@@ -27,6 +27,7 @@ static enum sluice_status skip_superseded(const struct replica *replica, const s
         return SLUICE_OK;
     enum sluice_status status =
         corrections_create(replica->versions, (struct slice){version->key, version->key_size}, known, &corrections);
+    corrections_ignore_relabels(corrections);
     if (status == SLUICE_OK)
         status = corrections_hide(corrections, version, &hidden);
     corrections_destroy(corrections);

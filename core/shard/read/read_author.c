@@ -111,6 +111,8 @@ static bool add_to_page(void *arg, const struct version *version)
     struct page *self = arg;
     struct logged logged = {0};
     struct version reading;
+    if (version_is_relabel(version))
+        return true;
     version = version_as_reading(version, &reading);
     bool hidden = version_is_restated(version);
     self->status = hidden ? SLUICE_OK : corrections_hide(self->corrections, version, &hidden);
@@ -149,6 +151,7 @@ static enum sluice_status reply_page(struct page *self, const struct query *quer
                                            .delayed = true,
                                            .retained = true};
     enum sluice_status status = corrections_create(versions, query->key, UINT64_MAX, &self->corrections);
+    corrections_ignore_relabels(self->corrections);
     if (status == SLUICE_OK)
         status = versions_object_history(versions, query->key, &span, add_to_page, self);
     corrections_destroy(self->corrections);

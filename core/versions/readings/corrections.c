@@ -42,7 +42,7 @@ struct corrections {
     struct versions *versions;
     struct slice key;
     uint64_t known, latest;
-    bool has_spans;
+    bool has_spans, ignores_relabels;
     struct replaced_spans spans;
     struct replaced_span gap;  /* around a recent lookup: it has no replacement and no withdrawal */
     enum sluice_status status; /* of a visitor */
@@ -153,7 +153,8 @@ static bool add_replacement(void *arg, const struct version *version)
         return false;
     }
     window->reached = time;
-    if (version->time > self->known || !version_is_replacement(version))
+    if (version->time > self->known || !version_is_replacement(version) ||
+        (self->ignores_relabels && version_is_relabel(version)))
         return true;
     if (window->count == 0 || self->replacements[window->count - 1].time != time)
         self->replacements[window->count++] = (struct replacement){.time = time};
@@ -227,14 +228,15 @@ static bool is_in_gap(struct corrections *self, uint64_t time)
 struct revision_search {
     const struct version *earlier;
     uint64_t known;
-    bool found;
+    bool ignores_relabels, found;
 };
 
 static bool find_revision(void *arg, const struct version *version)
 {
     struct revision_search *self = arg;
     self->found = version->time <= self->known && version->version > self->earlier->version &&
-                  is_target(self->earlier, version_target(version));
+                  is_target(self->earlier, version_target(version)) &&
+                  !(self->ignores_relabels && version_is_relabel(version));
     return !self->found && version->version > self->earlier->version;
 }
 
@@ -242,7 +244,8 @@ static bool find_revision(void *arg, const struct version *version)
 static enum sluice_status is_revised(const struct corrections *self, const struct replacement *last,
                                      const struct version *version, bool *out)
 {
-    struct revision_search search = {.earlier = version, .known = self->known};
+    struct revision_search search = {
+        .earlier = version, .known = self->known, .ignores_relabels = self->ignores_relabels};
     const struct versions_timeline span = {.from = last->time, .to = last->time, .descending = true, .retained = true};
     *out = is_target(version, last->target) || is_copy(version);
     if (*out || !last->has_other_revisions)
@@ -316,6 +319,25 @@ static enum sluice_status find_original(const struct corrections *self, const st
     return status != SLUICE_OK ? status : search.status;
 }
 
+/* From a relabel to the first version of its reading. */
+static enum sluice_status pass_relabel(struct versions *self, struct slice key, uint64_t *number)
+{
+    struct version version;
+    enum sluice_status status = versions_by_version(self, key, *number, false, &version);
+    if (status != SLUICE_OK)
+        return status;
+    const uint64_t target = version_is_relabel(&version) ? version_target(&version) : 0;
+    version_release(&version);
+    if (target == 0)
+        return SLUICE_OK;
+    *number = 0;
+    if ((status = versions_by_time(self, key, target, false, &version)) == SLUICE_OK) {
+        *number = version.time == target ? version.version : 0;
+        version_release(&version);
+    }
+    return status;
+}
+
 enum sluice_status versions_copied(struct versions *self, const struct version *version, bool *copies,
                                    uint64_t *original)
 {
@@ -323,9 +345,11 @@ enum sluice_status versions_copied(struct versions *self, const struct version *
     const bool is_reinstated = is_marked(version, REINSTATED_LABEL);
     struct version current;
     enum sluice_status status = SLUICE_OK;
-    *copies = is_copy(version);
+    *copies = is_copy(version) || version_is_relabel(version);
     *original = 0;
-    if (is_reinstated) {
+    if (version_is_relabel(version)) {
+        *original = version->version;
+    } else if (is_reinstated) {
         status = find_original(&(struct corrections){.versions = self, .key = key}, version, original);
     } else if (*copies && version->version > 1 &&
                (status = versions_current(self, key, version->version - 1, false, &current)) == SLUICE_OK) {
@@ -333,6 +357,8 @@ enum sluice_status versions_copied(struct versions *self, const struct version *
             *original = current.version;
         version_release(&current);
     }
+    if (status == SLUICE_OK && *original != 0)
+        status = pass_relabel(self, key, original);
     return status == SLUICE_GONE || status == SLUICE_NOT_FOUND ? SLUICE_OK : status;
 }
 
@@ -367,6 +393,12 @@ void corrections_destroy(struct corrections *self)
     if (self != NULL)
         withdrawals_release(self->withdrawals);
     free(self);
+}
+
+void corrections_ignore_relabels(struct corrections *self)
+{
+    if (self != NULL)
+        self->ignores_relabels = true;
 }
 
 enum sluice_status corrections_hide(struct corrections *self, const struct version *version, bool *out)

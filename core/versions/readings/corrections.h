@@ -7,6 +7,7 @@
 
 #include "core/versions/versions.h"
 #include "protocol/event_time/corrections.h"
+#include "protocol/stored_type.h"
 
 /* For one read of one key, during which no entry is applied. NULL stands for a key without corrections. */
 struct corrections;
@@ -15,6 +16,8 @@ struct corrections;
 enum sluice_status corrections_create(struct versions *versions, struct slice key, uint64_t known,
                                       struct corrections **out) SLUICE_MUST_CHECK;
 void corrections_destroy(struct corrections *self);
+/* Call it first. A reading's first version then stands for its relabels, as it does in all events and their results. */
+void corrections_ignore_relabels(struct corrections *self);
 /* Is the version superseded, or part of a withdrawal? It is fastest if event times rise or fall from call to call. */
 enum sluice_status corrections_hide(struct corrections *self, const struct version *version,
                                     bool *out) SLUICE_MUST_CHECK;
@@ -36,7 +39,7 @@ enum sluice_status versions_remaining(struct versions *self, struct slice key, s
  * then. 0: no reading remained. It is that of a copy if the original is gone, or with `prefers_copy`. */
 enum sluice_status corrections__current(struct versions *self, struct slice key, const struct version *latest,
                                         const struct version *current, bool prefers_copy, uint64_t *out);
-/* Is the version a restatement, a reinstatement or a spare? `*original` is the number of the version that it copies,
+/* Is it a restatement, a reinstatement, a spare or a relabel? `*original` is the number of the version that it copies,
  * which may be a copy too; 0: retention has removed that. */
 enum sluice_status versions_copied(struct versions *self, const struct version *version, bool *copies,
                                    uint64_t *original) SLUICE_MUST_CHECK;
@@ -50,6 +53,15 @@ bool type_withdraws(const char *field, size_t size, struct withdrawn_range *out)
 bool version_is_replacement(const struct version *version);
 /* The target of a revision; 0: it is none. */
 uint64_t version_target(const struct version *version);
+
+static inline bool version_is_relabel(const struct version *version)
+{
+    if ((version->flags & VERSION_CORRECTED) == 0 ||
+        !stored_type_may_have_labels(version->content_type, version->content_type_size))
+        return false;
+    const struct stored_type type = stored_type_read(version->content_type, version->content_type_size);
+    return labels_relabeled(type.labels, type.labels_size) != 0;
+}
 
 static inline bool version_is_retraction(const struct version *version)
 {

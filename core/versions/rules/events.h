@@ -25,7 +25,8 @@ static inline bool version_is_event(const struct version *version, struct event_
     if (deletes && rule.options->deletes == 0)
         return false;
     if (version_is_restated(version) || (version_may_be_marked(version) && version_is_spare(version)) ||
-        version_is_withdrawal(version) || (event_rule_skips(rule, version->time) && version_is_backdated(version)))
+        version_is_withdrawal(version) || version_is_relabel(version) ||
+        (event_rule_skips(rule, version->time) && version_is_backdated(version)))
         return false;
     if (rule.options->label[0] == '\0' || version_is_retraction(version))
         return true;

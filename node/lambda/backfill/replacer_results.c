@@ -35,7 +35,8 @@ struct survey {
     bool after_run;
     const struct failures *failures;
     struct bytes readings;
-    bool is_own; /* the lambda has provably written the key */
+    struct bytes relabeled; /* the commit timestamps of the readings that count through a relabel */
+    bool is_own;            /* the lambda has provably written the key */
     enum sluice_status status;
 };
 
@@ -85,6 +86,15 @@ static bool has_label(const struct sluice_object *object, const char *name)
     return labels_have(object->labels, object->labels_size, name);
 }
 
+static bool is_relabeled(const struct survey *self, const struct sluice_object *object)
+{
+    const uint64_t *all = (const void *)self->relabeled.data;
+    for (size_t i = 0; i < self->relabeled.size / sizeof(*all); i++)
+        if (all[i] == object->time_ns)
+            return true;
+    return false;
+}
+
 /* From the newest down. No result is committed long before its event's time. */
 static bool add_reading(void *arg, const struct sluice_object *object)
 {
@@ -97,7 +107,11 @@ static bool add_reading(void *arg, const struct sluice_object *object)
                                     .is_delete = object->deleted};
     if (object->time_ns + BACKDATED_LIVE_NS < self->replacer->ranges.results.from)
         return false;
-    if (!has_label(object, SUPERSEDED_LABEL) && object->object_time_ns != WITHDRAWAL_TIME)
+    const bool is_superseded = has_label(object, SUPERSEDED_LABEL);
+    if (labels_relabeled(object->labels, object->labels_size) != 0) {
+        const uint64_t first = labels_target(object->labels, object->labels_size);
+        self->status = is_superseded ? SLUICE_OK : bytes_append(&self->relabeled, &first, sizeof(first));
+    } else if ((!is_superseded || is_relabeled(self, object)) && object->object_time_ns != WITHDRAWAL_TIME)
         self->status = bytes_append(&self->readings, &reading, sizeof(reading));
     return self->status == SLUICE_OK;
 }
@@ -256,6 +270,7 @@ static enum sluice_status survey_outputs(struct replacer *self, bool after_run)
         is_refused |= status == SLUICE_UNPROCESSABLE;
         status = after_run && status == SLUICE_UNPROCESSABLE ? SLUICE_OK : status;
         bytes_free(&survey.readings);
+        bytes_free(&survey.relabeled);
     }
     bytes_free(&keys);
     bytes_free(&failures.times);

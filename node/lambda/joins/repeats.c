@@ -255,6 +255,7 @@ static bool is_event(const struct map_lambda *lambda, const struct sluice_object
            !labels_have(version->labels, version->labels_size, WITHDRAWS_LABEL) &&
            !labels_have(version->labels, version->labels_size, REINSTATED_LABEL) &&
            !labels_have(version->labels, version->labels_size, RESTATED_LABEL) &&
+           labels_relabeled(version->labels, version->labels_size) == 0 &&
            (filter[0] == '\0' || version->deleted ||
             sluice_labels_match(filter, strlen(filter), version->labels, version->labels_size));
 }

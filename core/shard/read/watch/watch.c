@@ -147,6 +147,7 @@ static bool is_silent(const struct host__reader *reader, const struct version *v
 {
     const bool follows = (reader->flags & WIRE_FLAG_FOLLOWS) != 0;
     return version_is_restated(version) || (version_may_be_marked(version) && version_is_spare(version)) ||
+           version_is_relabel(version) ||
            (!follows && !reader->is_feed &&
             (version_is_withdrawal(version) || version_is_retraction(version) || version_is_late_delete(version)));
 }
