@@ -50,6 +50,8 @@ tags:
   - name: objects
   - name: watches
   - name: pools
+  - name: alerts
+    description: Alerts, and the rules that raise them.
   - name: inputs
   - name: mirrors
   - name: lambdas
@@ -924,6 +926,46 @@ paths:
         "405": {$ref: "#/components/responses/TriggerPool"}
         "409": {$ref: "#/components/responses/Conflict"}
         "414": {$ref: "#/components/responses/TargetTooLong"}
+        "429": {$ref: "#/components/responses/Busy"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+        "507": {$ref: "#/components/responses/StorageFull"}
+
+  /v1/label/{key}:
+    post:
+      tags: [objects]
+      operationId: labelVersion
+      summary: Changes labels of a version, and keeps its others.
+      description: A copy with the new labels takes the reading's place. It is no event for watches or lambdas, and reads at earlier commit timestamps keep the earlier labels. 409 means that this version cannot be labelled, and says why.
+      parameters:
+        - $ref: "#/components/parameters/Key"
+        - {name: version, in: query, description: The default is the current value., schema: {type: integer, minimum: 1}}
+        - $ref: "#/components/parameters/Timeout"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                set: {description: "Labels as NAME=VALUE.", type: array, items: {type: string}}
+                remove: {description: Names of labels., type: array, items: {type: string}}
+            example: {set: [verdict=false]}
+      responses:
+        "200":
+          description: The version that has the labels.
+          content: {application/json: {schema: {type: object, required: [key, version], properties: {key: {type: string}, version: {type: integer}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/TriggerPool"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
         "429": {$ref: "#/components/responses/Busy"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "504": {$ref: "#/components/responses/Deadline"}
@@ -1860,6 +1902,103 @@ paths:
         "200":
           description: The prefixes of the pools that have taken the report.
           content: {application/json: {schema: {type: object, required: [pools], properties: {pools: {type: array, items: {type: string}}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/alerts:
+    get:
+      tags: [alerts]
+      operationId: listAlerts
+      summary: Lists the alerts that the token may read, the newest first.
+      description: To mark one, give its object the label `verdict` with `true` or `false`, through `/v1/label`.
+      parameters:
+        - {name: rule, in: query, description: Only this rule's., schema: {type: string}}
+        - {name: key, in: query, description: Only those of this watched key., schema: {type: string}}
+        - {name: from, in: query, description: Only those that last until this event time or later., schema: {type: string}}
+        - {name: to, in: query, description: Only those that start by this event time., schema: {type: string}}
+        - {name: state, in: query, description: "By default, retracted alerts come only if they are marked.", schema: {enum: [open, closed, retracted, all]}}
+        - {name: limit, in: query, description: The most alerts of a page., schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
+        - {name: cursor, in: query, description: That of the page before., schema: {type: string}}
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: A page. It has a cursor unless it is the last.
+          content: {application/json: {schema: {type: object, required: [alerts], properties: {alerts: {type: array, items: {$ref: "#/components/schemas/Alert"}}, cursor: {type: string}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/rules:
+    get:
+      tags: [alerts]
+      operationId: listRules
+      summary: Lists the rules of alerts.
+      parameters:
+        - $ref: "#/components/parameters/Timeout"
+      responses:
+        "200":
+          description: The rules, sorted by name.
+          content: {application/json: {schema: {type: object, required: [rules], properties: {rules: {type: array, items: {$ref: "#/components/schemas/RuleStatus"}}}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+
+  /v1/rules/{name}:
+    parameters:
+      - {name: name, in: path, required: true, description: "1 to 48 letters, digits, _ and -.", schema: {type: string}}
+      - $ref: "#/components/parameters/Timeout"
+    get:
+      tags: [alerts]
+      operationId: getRule
+      summary: Shows a rule, and how it is doing.
+      responses:
+        "200": {description: The rule., content: {application/json: {schema: {$ref: "#/components/schemas/RuleStatus"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    put:
+      tags: [alerts]
+      operationId: putRule
+      summary: Creates a rule, or replaces all of it.
+      description: 409 means that the cluster has 256 rules, or a node of an earlier release.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Rule"}
+            example: {watch: scores/, member: score, above: 0.8, for: 3s}
+      responses:
+        "200": {description: The rule., content: {application/json: {schema: {$ref: "#/components/schemas/RuleStatus"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/TargetTooLong"}
+        "415": {$ref: "#/components/responses/UnsupportedMedia"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "504": {$ref: "#/components/responses/Deadline"}
+    delete:
+      tags: [alerts]
+      operationId: deleteRule
+      summary: Removes a rule. Its alerts and their evidence stay.
+      responses:
+        "200": {description: Removed., content: {application/json: {schema: {type: object, required: [name, deleted], properties: {name: {type: string}, deleted: {const: true}}}}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -3524,6 +3663,55 @@ components:
         silent: {type: integer}
         dismissed: {type: integer}
         warnings: {description: "Expectations with keys that are not monitored, and up to 20 notices that cannot be written.", type: array, items: {type: string}}
+    Rule:
+      type: object
+      additionalProperties: false
+      required: [watch]
+      properties:
+        watch: {type: string, description: "A key or a prefix, with at most one `*` for a part of a segment."}
+        member: {type: string, description: A name or a JSON pointer. The default is the whole value.}
+        above: {type: number}
+        below: {type: number}
+        equals: {type: [string, number, boolean]}
+        for: {type: [string, integer], description: How long the condition must hold.}
+        cooldown: {type: [string, integer], description: How long it must not hold before the episode ends.}
+        keep: {type: object, additionalProperties: {type: [string, integer]}, description: "For each prefix, how much to save before and after the start."}
+        webhook: {type: string}
+        console: {type: string, description: The gateway's URL for the link in a page.}
+    RuleStatus:
+      type: object
+      required: [name, rule, state]
+      properties:
+        name: {type: string}
+        rule: {$ref: "#/components/schemas/Rule"}
+        hides_webhook: {const: true, description: "The rule has one, which only an admin of all keys sees."}
+        state: {enum: [starting, catching_up, live]}
+        keys: {type: integer, description: That it watches.}
+        waiting_pages: {type: integer, description: That the webhook has failed to take.}
+        webhook_error: {type: string}
+        error: {type: string}
+    Alert:
+      type: object
+      required: [id, rule, key, state, text, start, start_ns, cause, evidence]
+      properties:
+        id: {type: string, description: The key of its object.}
+        rule: {type: string}
+        key: {type: string, description: The watched key.}
+        member: {type: string}
+        state: {enum: [open, closed, retracted]}
+        text: {type: string}
+        start: {type: string, format: date-time}
+        start_ns: {type: string}
+        end: {type: string, format: date-time}
+        end_ns: {type: string}
+        cause:
+          type: object
+          description: The first reading that met the condition.
+          required: [key, version, time_ns]
+          properties: {key: {type: string}, version: {type: integer}, time_ns: {type: string}, value: {type: number}}
+        evidence: {type: string, description: The prefix of what `keep` has saved.}
+        page: {enum: [due, sent]}
+        verdict: {type: boolean, description: Its mark.}
     Expectation:
       type: object
       required: [prefix]

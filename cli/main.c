@@ -3,6 +3,7 @@
 
 #include "cli/admin/mirror.h"
 #include "cli/admin/quota.h"
+#include "cli/alerts/command.h"
 #include "cli/apply/command.h"
 #include "cli/bench/command.h"
 #include "cli/bridge/command.h"
@@ -13,6 +14,7 @@
 #include "cli/lambda/cause.h"
 #include "cli/objects/aggregate.h"
 #include "cli/objects/call.h"
+#include "cli/objects/label.h"
 #include "cli/objects/removal.h"
 #include "cli/site/command.h"
 #include "cli/table/command.h"
@@ -61,6 +63,7 @@ static const struct cli_command commands[] = {
     {"put", "write an object", cli_put},
     {"get", "read an object, now or in the past", cli_get},
     {"patch", "change part of an object", cli_patch},
+    {"label", "change the labels of a version", cli_label},
     {"ls", "list objects", cli_ls},
     {"snapshot", "read many objects at one instant", cli_snapshot},
     {"watch", "follow changes as they happen", cli_watch},
@@ -83,6 +86,7 @@ static const struct cli_command commands[] = {
     {"graph", "manage pipelines of lambdas", cli_graph},
     {"call", "write an object, and print the result of its pipeline", cli_call},
     {"cause", "trace a version back through the lambdas that made it", cli_cause},
+    {"alert", "list alerts, and mark them true or false", cli_alert},
     {.name = "Keep and protect data"},
     {"pool", "manage pools and their policies", cli_pool},
     {"hold", "keep timestamps readable despite retention", cli_hold},

@@ -20,6 +20,7 @@
 #include "core/base/options/precheck.h"
 #include "core/base/options/reload.h"
 #include "core/base/system/files.h"
+#include "gateway/alerts/alerts.h"
 #include "gateway/grpc/grpc.h"
 #include "gateway/http/http.h"
 #include "gateway/http/listener.h"
@@ -51,6 +52,7 @@ struct gateway {
     struct audit *audit;
     struct token_feed *token_feed;
     struct input_monitor *input_monitor;
+    struct alerts *alerts;
     struct service_shared shared;
     struct worker *workers;
     size_t worker_count; /* that were begun */
@@ -170,14 +172,15 @@ static enum sluice_status start_shared(struct gateway *self, char *error, size_t
     const struct sluice_options client = service_client_options(options);
     self->shared.mirrors = mirrors_create(&client, self->object_bytes_max);
     self->shared.inputs = input_table_create();
+    self->alerts = alerts_create(&client);
     self->shared.memory.limit = options->memory_max;
     self->shared.clients = options->threads > 1 ? sluice_group_create() : NULL;
     self->workers = calloc(options->threads, sizeof(*self->workers));
     self->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (options->tokens_path == NULL)
         self->auth = auth_create_open();
-    if (self->workers == NULL || self->shared.mirrors == NULL || self->shared.inputs == NULL || self->stop_fd < 0 ||
-        (options->threads > 1 && self->shared.clients == NULL) ||
+    if (self->workers == NULL || self->shared.mirrors == NULL || self->shared.inputs == NULL || self->alerts == NULL ||
+        self->stop_fd < 0 || (options->threads > 1 && self->shared.clients == NULL) ||
         (options->tokens_path == NULL && self->auth == NULL)) {
         snprintf(error, error_size, "cannot set up the gateway: %s", strerror(errno));
         return SLUICE_MEMORY;
@@ -427,6 +430,7 @@ static void on_mirror_timer(struct service_timer *timer)
     struct gateway *self = (struct gateway *)(void *)((char *)timer - offsetof(struct gateway, mirror_timer));
     struct service *service = &self->workers[0].loop.service;
     mirrors_notice(self->shared.mirrors, service->client);
+    alerts_notice(self->alerts, service->client);
     input_monitor_tick(self->input_monitor);
     service_timer_set(service, timer, clock_monotonic_ns() + NS_PER_S);
 }
@@ -504,6 +508,7 @@ void gateway_destroy(struct gateway *self)
         mirrors_stop(self->shared.mirrors);
         destroy_loops(self);
     }
+    alerts_destroy(self->alerts);
     mirrors_destroy(self->shared.mirrors);
     input_table_destroy(self->shared.inputs);
     free(self->workers);

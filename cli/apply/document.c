@@ -14,7 +14,7 @@
 /* Fields whose values can only be texts, so that 1.10 or no needs no quotes. */
 #define TEXT_FIELDS                                                                                                    \
     "name, file, content_type, environment, sign, renamed_from, description, lambda, prefix, into, token, label, "     \
-    "wait_for, owner, read, write"
+    "wait_for, owner, read, write, watch, member"
 
 /* How a scalar without quotes is read. */
 enum reading {

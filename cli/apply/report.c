@@ -182,7 +182,7 @@ static void compare(struct site_entry *entry, const char *path, json_t *current,
         json_t *before = json_object_get(current, name), *after = json_object_get(wanted, name);
         if (json_equal(before, after))
             continue;
-        if (hidden || strcmp(name, "signature") == 0 || strcmp(name, "token") == 0 || strcmp(name, "ca") == 0) {
+        if (hidden || source_is_among(name, "signature, token, ca, webhook")) {
             site_change(entry, "%s%s: %s", path, name, before == NULL ? "set" : after == NULL ? "removed" : "changed");
         } else if (is_mapping(before) && is_mapping(after)) {
             json_auto_t *inner = cli_must(json_sprintf("%s%s.", path, name));

@@ -24,8 +24,8 @@ static int call(const struct site *self, struct http_request *request, const jso
 
 static void write_path(const char *collection, const char *name, struct bytes *out)
 {
-    cli_must_status(bytes_printf(out, "/v1/%s/", collection));
-    if (source_is_among(collection, "lambdas, graphs, mirrors"))
+    cli_must_status(bytes_printf(out, "/v1/%s/", strcmp(collection, site_alerts.name) == 0 ? "rules" : collection));
+    if (source_is_among(collection, "lambdas, graphs, mirrors, alerts"))
         cli_encode(out, name, false);
     else
         cli_prefix_path(out, "", name);

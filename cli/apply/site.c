@@ -10,8 +10,8 @@
 
 #define SECRET_BYTES_MAX (64U << 10)
 
-const struct site_section *const site_sections[] = {&site_quotas, &site_pools,   &site_objects,     &site_lambdas,
-                                                    &site_graphs, &site_mirrors, &site_expectations};
+const struct site_section *const site_sections[] = {&site_quotas, &site_pools,   &site_objects,      &site_lambdas,
+                                                    &site_graphs, &site_mirrors, &site_expectations, &site_alerts};
 
 char *site_path(const struct site *self, const char *path)
 {

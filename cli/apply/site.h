@@ -48,9 +48,9 @@ struct site_section {
     int (*apply)(struct site *site, struct site_entry *entry);
 };
 extern const struct site_section site_quotas, site_pools, site_objects, site_lambdas, site_graphs, site_mirrors,
-    site_expectations;
+    site_expectations, site_alerts;
 /* Each can depend on the earlier ones. */
-#define SITE_SECTION_COUNT 7
+#define SITE_SECTION_COUNT 8
 extern const struct site_section *const site_sections[SITE_SECTION_COUNT];
 
 struct site {

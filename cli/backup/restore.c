@@ -525,7 +525,8 @@ static int conclude(struct restore *self, bool deferred, bool lacks_history)
 {
     const int code = finish_lambdas(self, deferred);
     const int pools = restore_pools_compare(&self->chain, self->begins, &self->site);
-    const int inputs = restore_inputs(&self->site, restore_last(self->begins), !self->no_lambdas);
+    const int inputs = restore_inputs(&self->site, restore_last(self->begins), !self->no_lambdas) |
+                       restore_rules(&self->site, restore_last(self->begins));
     if (self->notes.incomplete != NULL || self->notes.unreadable > 0)
         restore_site_omit(&self->site, "the versions and objects that are named above, also under holds");
     list_lambdas_omitted(self);

@@ -67,6 +67,8 @@ void restore_name_token(const char *id, const json_t *record);
 /* restore_inputs.c. Call it last: no version can be restored after a notice. Without `notices`, it leaves out the
  * expectations that write them. */
 int restore_inputs(struct restore_site *self, const json_t *begin, bool notices);
+/* restore_rules.c. Call it after the versions too. */
+int restore_rules(struct restore_site *self, const json_t *begin);
 
 static inline const char *restore_plural(size_t count)
 {

@@ -39,6 +39,7 @@ bool doctor_shards_are_settled(const json_t *status);
 void doctor_check_shards(struct findings *out, const json_t *status, const json_t *earlier);
 void doctor_check_lambdas(struct findings *out, const json_t *response);
 void doctor_check_mirrors(struct findings *out, const json_t *response);
+void doctor_check_alerts(struct findings *out, const json_t *response);
 void doctor_check_inputs(struct findings *out, const json_t *response);
 void doctor_check_sources(struct findings *out, const json_t *response);
 void doctor_check_quotas(struct findings *out, const json_t *response);

@@ -174,6 +174,7 @@ void doctor_check_cluster(struct findings *out, const struct cli_common *common)
         check_list(out, common, "quotas", doctor_check_quotas);
         check_list(out, common, "mirrors", doctor_check_mirrors);
         check_optional(out, common, "inputs", "/v1/inputs?state=silent", "inputs", doctor_check_inputs);
+        check_optional(out, common, "alerts", "/v1/rules", "rules", doctor_check_alerts);
         check_optional(out, common, "sources", "/v1/progress", "pools", doctor_check_sources);
     }
     json_decref(status);

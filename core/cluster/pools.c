@@ -485,6 +485,8 @@ static bool is_internal_pool(const struct map *map, const char *prefix, const st
         return false;
     if (strcmp(prefix, WHEELS_POOL) == 0 || strcmp(prefix, MIRROR_POOL) == 0)
         return policy->shards == 1;
+    if (strcmp(prefix, ALERT_POOL) == 0)
+        return map->level >= ALERT_LEVEL && policy->shards == 1;
     if (large_pool_replicas(prefix) != 0)
         return policy->replicas == large_pool_replicas(prefix) && policy->affinity != NULL &&
                strcmp(policy->affinity, LARGE_POOL_AFFINITY) == 0;

@@ -1,4 +1,5 @@
 // The frame around the pages: navigation, the store's health, and signing in.
+import * as alerts from './alerts/page.js';
 import { access } from './base/access.js';
 import { session } from './base/api.js';
 import { h, render } from './base/dom.js';
@@ -14,7 +15,7 @@ import * as pipelines from './pipelines/page.js';
 import * as plot from './plot/page.js';
 import * as result from './result/page.js';
 
-const LISTED = { cameras: ['Cameras', cameras], objects: ['Objects', objects], pipelines: ['Pipelines', pipelines], cluster: ['Cluster', cluster] };
+const LISTED = { cameras: ['Cameras', cameras], objects: ['Objects', objects], alerts: ['Alerts', alerts], pipelines: ['Pipelines', pipelines], cluster: ['Cluster', cluster] };
 const PAGES = { ...LISTED, plot: ['Plot', plot], result: ['Result', result] };
 const main = document.querySelector('main');
 const places = new Map(); // page -> its last address, to which the navigation leads back

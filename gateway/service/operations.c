@@ -105,6 +105,10 @@ const struct operation operation_table[] = {
     {"getCause", "GET", "/v1/cause/{key}", "/sluice.v1.Store/Cause",
      .role = AUTH_READ, .scope = SCOPE_TARGET, .run = cause__find,
      .parameters = TAKES(KEY, {QUERY("version", NUMBER), RANGE(1, INT64_MAX)})},
+    {"labelVersion", "POST", "/v1/label/{key}", "/sluice.v1.Store/Label",
+     .role = AUTH_WRITE, .scope = SCOPE_TARGET, .run = labels__change,
+     .parameters = TAKES(KEY, {QUERY("version", NUMBER), RANGE(1, INT64_MAX)}, {MEMBER("set", TEXTS)},
+                         {MEMBER("remove", TEXTS)})},
     {"call", "POST", "/v1/call/{key}", "/sluice.v1.Store/Call",
      .role = AUTH_WRITE, .scope = SCOPE_TARGET,
      .parameters = TAKES(KEY, {QUERY("result", PREFIX), .required = true, .hint = "the prefix of the result"}, VALUE)},
@@ -270,6 +274,21 @@ const struct operation operation_table[] = {
      .role = AUTH_ADMIN, .scope = SCOPE_TARGET, .run = expectations__delete, .parameters = TAKES(POOL)},
     {"listExpectations", "GET", "/v1/expectations", "/sluice.v1.Expectations/List",
      .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = expectations__list},
+
+    /* Alerts and their rules */
+    {"listAlerts", "GET", "/v1/alerts", "/sluice.v1.Alerts/List",
+     .role = AUTH_READ, .scope = SCOPE_ANYWHERE, .run = alerts__list,
+     .parameters = TAKES({QUERY("rule", NAME)}, {QUERY("key", KEY)}, {QUERY("from", TIME)}, {QUERY("to", TIME)},
+                         {QUERY("state", CHOICE), .choices = {"open", "closed", "retracted", "all"}}, LIMIT, CURSOR)},
+    {"getRule", "GET", "/v1/rules/{name}", "/sluice.v1.Alerts/GetRule",
+     .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .run = rules__get, .parameters = TAKES(NAME)},
+    {"putRule", "PUT", "/v1/rules/{name}", "/sluice.v1.Alerts/PutRule",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = rules__put, .many_commits = true,
+     .parameters = TAKES(NAME, {BODY("rule", DOCUMENT), .required = true, .hint = "watch, and above, below or equals"})},
+    {"deleteRule", "DELETE", "/v1/rules/{name}", "/sluice.v1.Alerts/DeleteRule",
+     .role = AUTH_ADMIN, .scope = SCOPE_EVERYTHING, .run = rules__delete, .parameters = TAKES(NAME)},
+    {"listRules", "GET", "/v1/rules", "/sluice.v1.Alerts/ListRules",
+     .role = AUTH_READ, .scope = SCOPE_EVERYTHING, .run = rules__get},
 
     /* Mirrors. The last two are for the gateways of other clusters. */
     {"getMirror", "GET", "/v1/mirrors/{name}", "/sluice.v1.Mirrors/Get",

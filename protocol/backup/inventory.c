@@ -6,10 +6,14 @@
 
 const char *inventory_name(enum inventory_list list)
 {
-    static const char *const names[INVENTORY_LISTS] = {
-        [INVENTORY_TOKENS] = "tokens",  [INVENTORY_MIRRORS] = "mirrors",           [INVENTORY_HOLDS] = "holds",
-        [INVENTORY_QUOTAS] = "quotas",  [INVENTORY_EXPECTATIONS] = "expectations", [INVENTORY_INPUTS] = "inputs",
-        [INVENTORY_LAMBDAS] = "lambdas"};
+    static const char *const names[INVENTORY_LISTS] = {[INVENTORY_TOKENS] = "tokens",
+                                                       [INVENTORY_MIRRORS] = "mirrors",
+                                                       [INVENTORY_HOLDS] = "holds",
+                                                       [INVENTORY_QUOTAS] = "quotas",
+                                                       [INVENTORY_EXPECTATIONS] = "expectations",
+                                                       [INVENTORY_INPUTS] = "inputs",
+                                                       [INVENTORY_RULES] = "rules",
+                                                       [INVENTORY_LAMBDAS] = "lambdas"};
     return names[list];
 }
 

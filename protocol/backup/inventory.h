@@ -1,7 +1,7 @@
 /* A backup's inventory of its site: the member "site" in the content of the BEGIN document. A member of it is missing
  * if it could not be read.
  *
- * - holds, quotas, expectations: as the API lists them
+ * - holds, quotas, expectations, rules: as the API lists them
  * - inputs: "name", "kind" and "every_ms" of the sensors that are dismissed, and of the other inputs that are not
  * - mirrors: "name"; if they are wanted, all of its status
  * - tokens: their number; if they are wanted, the "id" of each and its "record", which has the hash
@@ -30,6 +30,7 @@ enum inventory_list {
     INVENTORY_QUOTAS,
     INVENTORY_EXPECTATIONS,
     INVENTORY_INPUTS,
+    INVENTORY_RULES,
     INVENTORY_LAMBDAS,
     INVENTORY_LISTS
 };

@@ -1,5 +1,6 @@
 #include "protocol/lambda/author.h"
 
+#include "protocol/bulk.h"
 #include "protocol/text/fnv.h"
 
 struct wire_author author_of(const struct wire_command *command, const struct wire_operation *operation,
@@ -16,6 +17,8 @@ struct wire_author author_of(const struct wire_command *command, const struct wi
         author.flags |= WIRE_AUTHOR_EXPIRY;
     if (operation->kind != WIRE_DELETE && (operation->flags & WIRE_OBJECT_TIME) == 0)
         author.flags |= WIRE_AUTHOR_UNTIMED;
+    if (run == NULL && wire_is_bulk(operation))
+        author.flags |= WIRE_AUTHOR_BULK;
     if (operation->kind == WIRE_PATCH)
         author.flags |= WIRE_AUTHOR_PATCH;
     author.flags |= ((operation->flags & WIRE_IF_VERSION) != 0 ? WIRE_AUTHOR_IF_VERSION : 0) |

@@ -22,6 +22,7 @@
 #define WIRE_AUTHOR_WITHDRAWAL 256U  /* or the tombstone that ends one */
 #define WIRE_AUTHOR_IF_VERSION 1024U /* the write had that condition ... */
 #define WIRE_AUTHOR_IF_ABSENT  2048U /* ... or this one */
+#define WIRE_AUTHOR_BULK       4096U /* a record of a bulk write */
 /* Only for a query_authors. */
 #define WIRE_AUTHOR_HIDDEN 512U /* a correction has superseded it, or it is no reading */
 

@@ -6,6 +6,7 @@
 #ifndef SLUICE_RUN_H
 #define SLUICE_RUN_H
 
+#include "protocol/alerts/records.h"
 #include "protocol/bench.h"
 #include "protocol/lambda/evidence.h"
 #include "protocol/lambda/files/wheels.h"
@@ -29,7 +30,7 @@ static inline bool run_is_internal_pool(const char *prefix)
 {
     return strcmp(prefix, RUN_STATE_POOL) == 0 || strcmp(prefix, WHEELS_POOL) == 0 ||
            strcmp(prefix, RESERVATION_POOL) == 0 || strcmp(prefix, MIRROR_POOL) == 0 ||
-           large_pool_replicas(prefix) != 0 || bench_is_pool(prefix);
+           strcmp(prefix, ALERT_POOL) == 0 || large_pool_replicas(prefix) != 0 || bench_is_pool(prefix);
 }
 
 /* An event's number within its feed, and the parts of a sequence number. */

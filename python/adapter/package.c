@@ -5,8 +5,8 @@
 
 /* All of python/sluice, except for the fsspec file system and what only tests use. */
 #define PACKAGE_MODULES                                                                                                \
-    "__init__ _align _async _bulk _calendar _cast _client _columns _context _counter _dask _errors _frames _http "     \
-    "_json _labels _folder _large _objects "                                                                           \
+    "__init__ _alerts _align _async _bulk _calendar _cast _client _columns _context _counter _dask _errors _frames "   \
+    "_http _json _labels _folder _large _objects "                                                                     \
     "_pickle _proxy _query _register _remote _resample _rows _shapes _source _states _tensor _time _timeline _values " \
     "_watch _writes"
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Se
 from datetime import timedelta
 from typing import IO, TYPE_CHECKING, Any, Literal, TypeAlias, TypeVar, overload
 
-from . import _bulk, _http, _labels, _large, _objects, _query, _shapes, _tensor, _time, _values
+from . import _alerts, _bulk, _http, _labels, _large, _objects, _query, _shapes, _tensor, _time, _values
 from ._errors import CallFailed, Error, Forbidden, Gone, TooLarge, Unavailable, warn
 from ._http import Progress, Request, Transport
 from ._objects import Listing, Object, Snapshot
@@ -30,6 +30,7 @@ from .arrow._history import History
 from .video import _reader
 
 if TYPE_CHECKING:
+    import numpy.typing
     from typing_extensions import Self
 
 T = TypeVar("T")
@@ -236,6 +237,13 @@ class Client:
         query = {name: _time.to_text(time) for name, time in bounds.items() if time is not None}
         response = self.request("POST", _http.path("withdraw", key), query={**query, "backfill": backfill})
         return int(response["withdrawn"])
+
+    def label(self, key: str, labels: Mapping[str, object], *, version: int | None = None) -> int:
+        """Changes these labels of a version, by default of the current value; None removes one. Adds no reading and starts no lambda.
+        Returns the number of the copy that has the labels."""
+        kept = _labels.checked({name: value for name, value in labels.items() if value is not None})
+        changes = {"set": [f"{name}={value}" for name, value in kept.items()], "remove": [name for name in labels if name not in kept]}
+        return int(self.request("POST", _http.path("label", key), query={"version": version}, json=changes)["version"])
 
     # Reads.
 
@@ -462,6 +470,38 @@ class Client:
 
     def delete_quota(self, prefix: str) -> None:
         self.request("DELETE", _http.path("quotas", prefix.strip("/") or "/"))
+
+    def list_alerts(self, rule: str | None = None, *, key: str | None = None, start: Time | None = None, end: Time | None = None,
+                    state: Literal["open", "closed", "retracted", "all"] | None = None) -> builtins.list[dict[str, Any]]:
+        """The alerts that overlap those event times, the newest first. By default, retracted ones come only if they are marked."""
+        bounds = {"from": self._resolve(start, "commit", "alerts/"), "to": self._resolve(end, "commit", "alerts/")}
+        query = {"rule": rule, "key": key, "state": state, "limit": 10000, **{name: time for name, time in bounds.items() if time is not None}}
+        page = self.request("GET", "/v1/alerts", query=query)
+        alerts = list(page["alerts"])
+        while "cursor" in page:
+            page = self.request("GET", "/v1/alerts", query={**query, "cursor": page["cursor"]})
+            alerts += page["alerts"]
+        return alerts
+
+    def mark_alert(self, alert: str | Mapping[str, Any], verdict: bool | None) -> None:
+        """Says whether an alert, or the one with that ID, was real. None removes the mark."""
+        if verdict is not None and verdict not in (True, False):
+            raise TypeError(f"verdict must be True, False or None; got {verdict!r}")
+        self.label(alert if isinstance(alert, str) else alert["id"], {"verdict": None if verdict is None else str(bool(verdict)).lower()})
+
+    def marks(self, rule: str, key: str, times: Iterable[Any]) -> numpy.typing.NDArray[numpy.float64]:
+        """A training label for each event time: 1 within an alert of the watched key that is marked true, 0 if false, else NaN."""
+        return _alerts.marks_at(self.list_alerts(rule, key=key), times)
+
+    def put_rule(self, name: str, rule: Mapping[str, Any]) -> dict[str, Any]:
+        """Creates or replaces the rule of an alert. It has the fields of a site file's entry."""
+        return dict(self.request("PUT", _http.path("rules", name), json=dict(rule)))
+
+    def list_rules(self) -> builtins.list[dict[str, Any]]:
+        return list(self.request("GET", "/v1/rules")["rules"])
+
+    def delete_rule(self, name: str) -> None:
+        self.request("DELETE", _http.path("rules", name))
 
     def put_expectation(self, prefix: str, *, every: str | timedelta | None = None, notify: str | None = None,
                         reset: Literal["every", "notify"] | None = None) -> dict[str, Any]:

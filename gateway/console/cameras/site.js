@@ -17,6 +17,7 @@ const FRESH_MS = 2000;
 const causes = new Map(); // result key -> the key of the frame that caused one of its versions
 let recent = null;
 
+const isKeptByAlert = (key) => /^evidence\/.*\/\d{4}-\d\d-\d\dT[^/]+\//.test(key);
 const lastSegment = (key) => key.slice(key.lastIndexOf('/') + 1);
 
 // Deleted keys must not use up the limits of the others.
@@ -58,7 +59,8 @@ async function detectorOf({ result, empty }, namesakes, signal) {
 }
 
 async function search(prefix, added, signal) {
-  const { versions: listed, partial, now } = await latestVersions(prefix, signal);
+  const { versions: all, partial, now } = await latestVersions(prefix, signal);
+  const listed = all.filter(({ key }) => prefix !== '' || !isKeptByAlert(key));
   for (const frame of listed.filter(isCamera)) samples.set(frame.key, { frame });
   const versions = [...listed.filter(({ key }) => !added.has(key)), ...[...added.values()].map(({ latest }) => latest)];
   const sampleOf = (key) => added.get(key) ?? samples.get(key);

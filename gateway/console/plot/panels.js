@@ -23,8 +23,8 @@ const titleOf = ({ key, member }) => visible(`${key} ${fieldName(member)}`.trim(
 const toObjects = ({ key, member }, { clock }, at) => href('objects', { prefix: folderOf(key), key, field: member, clock: clock === 'object' ? clock : null, at });
 
 const lineLabel = (line, plot) => [
-  h('a', { href: toObjects(line, plot) }, keyName(line.key)), line.member && h('b', {}, visible(fieldName(line.member))),
-  iconButton('close', `Remove ${titleOf(line)}`, () => setLines(currentLines().filter((_, index) => index !== line.index)), { class: 'quiet' }),
+  h('a', { href: toObjects(line, plot) }, keyName(line.key.slice(plot.given?.hidden?.length))), line.member && h('b', {}, visible(fieldName(line.member))),
+  !plot.given && iconButton('close', `Remove ${titleOf(line)}`, () => setLines(currentLines().filter((_, index) => index !== line.index)), { class: 'quiet' }),
 ];
 
 function zoom({ spans: [span] }) {

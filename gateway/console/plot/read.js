@@ -28,8 +28,8 @@ async function endsOf(key, clock, signal) {
 }
 
 // Without bounds, all versions and a margin in which the last one shows. A span with only a start ends now.
-function spanOf(keys, now, clock) {
-  const [from, to] = [boundOf('from', now), boundOf('to', now)];
+function spanOf(keys, now, clock, given) {
+  const [from, to] = [boundOf('from', now) ?? given?.from ?? null, boundOf('to', now) ?? given?.to ?? null];
   const times = keys.filter(({ first }) => first).flatMap(({ first, last }) => [timeOf(first, clock), timeOf(last, clock)]);
   const [oldest, newest] = times.length > 0 ? [min(...times), max(...times)] : [now - SECOND, now];
   const end = to ?? (from === null ? min(newest + ((newest - oldest) / 50n || SECOND), TIME_MAX) : now);
@@ -64,14 +64,15 @@ async function readKey(ends, asked, view, before, signal) {
 
 // {clock, now, spans, lines, offered, omitted}. `spans` has the plot's span and perhaps an earlier one. A line is
 // {key, member, index} with either an `error`, or a `kind` and one of `periods` for each span.
-export async function readPlot(before, signal) {
-  const [clock, all] = [currentClock(), currentLines()];
+// Another page gives its own `lines`, by event time, and perhaps `from`, `to` and a prefix that is `hidden` in names.
+export async function readPlot(before, signal, given = null) {
+  const [clock, all] = given ? ['object', given.lines] : [currentClock(), currentLines()];
   const asked = all.slice(0, LINES_MAX).map((line, index) => ({ ...line, index }));
   const byKey = Map.groupBy(asked, ({ key }) => key);
   const [now, keys] = await Promise.all([clusterTime(asked[0]?.key ?? '', signal), mapLimited([...byKey.keys()], (key) => endsOf(key, clock, signal))]);
-  const view = { clock, now, omitted: all.length - asked.length };
+  const view = { clock, now, given, omitted: all.length - asked.length };
   try {
-    const span = spanOf(keys, now, clock);
+    const span = spanOf(keys, now, clock, given);
     const shift = shiftOf(span);
     view.spans = shift === null ? [span] : [span, { from: span.from - shift, to: span.to - shift }];
   } catch (error) {

@@ -14,6 +14,7 @@ void cause__find(struct service_call *call);
 void removal__delete_prefix(struct service_call *call);
 void removal__purge(struct service_call *call);
 void removal__withdraw(struct service_call *call);
+void labels__change(struct service_call *call);
 
 void reservation__put(struct service_call *call);
 void reservation__delete(struct service_call *call);
@@ -58,6 +59,11 @@ void canary__drop(struct service_call *call);
 void key__get(struct service_call *call);
 void key__put(struct service_call *call);
 void key__delete(struct service_call *call);
+
+void rules__get(struct service_call *call);
+void rules__put(struct service_call *call);
+void rules__delete(struct service_call *call);
+void alerts__list(struct service_call *call);
 
 void graph__get(struct service_call *call);
 void graph__put(struct service_call *call);

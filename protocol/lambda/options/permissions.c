@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "protocol/alerts/records.h"
 #include "protocol/lambda/graph/graph.h"
 #include "protocol/map/map__.h"
 #include "protocol/map/mirror.h"
@@ -172,7 +173,7 @@ bool permissions_allow_pool(const json_t *self, const char *pool, bool partly)
 
 bool permissions_reach_pool(const struct map_lambda *lambda, const char *pool)
 {
-    if (strcmp(pool, RESERVATION_POOL) == 0 || strcmp(pool, MIRROR_POOL) == 0)
+    if (strcmp(pool, RESERVATION_POOL) == 0 || strcmp(pool, MIRROR_POOL) == 0 || strcmp(pool, ALERT_POOL) == 0)
         return false;
     return pool[0] == '\0' || strcmp(pool, "_sluice") == 0 || wire_key_internal(pool, strlen(pool)) ||
            permissions_allow_pool(lambda->permissions, pool, true) ||

@@ -21,6 +21,8 @@ BY_OPERATION = {
     "expireToken": {"id": "0" * 20},
     "revokeToken": {"id": "0" * 20},
     "transferLead": {"from": 63},
+    "putRule": {"rule": {"watch": KEY, "above": 1}},
+    "labelVersion": {"set": ["a=b"]},
     "withdraw": {"to": "2001-01-01T00:00:00Z"},
 }
 

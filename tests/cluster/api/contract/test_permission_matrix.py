@@ -37,7 +37,7 @@ def test_the_table_keeps_the_rules_of_the_manual():
     assert {name for name, row in TABLE.items() if row["role"] == "metrics"} == {"getMetrics"}
     for name, row in TABLE.items():
         changes = row["method"] != "GET" and name not in ("snapshot", "createTicket", "callMirrorSource", "prometheusRead")
-        of_objects = row["path"].startswith(("/v1/objects", "/v1/call", "/v1/uploads", "/v1/reservations", "/v1/inputs/", "/v1/batch", "/v1/bulk", "/write", "/api/v2/write", "/v1/withdraw", "/v1/pipeline", "/v1/delete-prefix", "/v1/mirror-"))
+        of_objects = row["path"].startswith(("/v1/objects", "/v1/call", "/v1/uploads", "/v1/reservations", "/v1/inputs/", "/v1/batch", "/v1/bulk", "/write", "/api/v2/write", "/v1/withdraw", "/v1/label/", "/v1/pipeline", "/v1/delete-prefix", "/v1/mirror-"))
         if changes and name != "reportProgress":  # test_sources.py checks that it needs the role write for each pool
             assert row["role"] == "admin" or (of_objects and row["role"] == "write"), name
         if changes and row["path"].startswith(("/v1/cluster", "/v1/restore", "/v1/holds", "/v1/lambda-keys")):

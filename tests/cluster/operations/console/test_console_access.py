@@ -42,7 +42,7 @@ def test_a_reader_starts_at_its_prefix_and_is_offered_no_change(page, sign_in):
     sign_in(page, "read:ranch")
     see_tiles(page, {"ranch/notes/a": "1", "ranch/scale": "1"})
     page.click("#entries a[title='ranch/scale']")
-    page.see_exactly("#top nav a", ["Cameras", "Objects", "Cluster"])
+    page.see_exactly("#top nav a", ["Cameras", "Objects", "Alerts", "Cluster"])
     page.see_exactly("#browser button, #value button:not(.pin)", ["Download"])
     page.click(".trail a", "All keys")
     page.see_exactly("#entries .key", ["ranch/"])
