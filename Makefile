@@ -58,7 +58,7 @@ say = $(if $(V),,@printf '%-7s %s\n' $(1) $(2);)
 # --- What is built -----------------------------------------------------------------------------------------------
 
 # From high to low, as the linker needs them; scripts/borders checks this order.
-folders := gateway gateway/http gateway/grpc gateway/service gateway/mirror gateway/text node client core/lambda core/cluster core/shard core/clock core/versions core/rdma core/consensus core/base protocol
+folders := gateway gateway/http gateway/grpc gateway/service gateway/alerts gateway/mirror gateway/text node client core/lambda core/cluster core/shard core/clock core/versions core/rdma core/consensus core/base protocol
 protos := $(wildcard api/proto/*.proto)
 lambdas := $(patsubst lambdas/%/,%,$(sort $(dir $(wildcard lambdas/*/*.c lambdas/*/*.cc))))
 units := $(patsubst tests/unit/%/,%,$(sort $(dir $(wildcard tests/unit/*/test_*.c))))
@@ -67,7 +67,7 @@ fuzzers := $(basename $(notdir $(fuzz_sources)))
 single := $(basename $(wildcard tests/bench/*.c tests/bench/micro/*.c tests/cluster/api/contract/*.c tests/cluster/objects/series/*.c tests/rdma-vm/*.c)) # one file, one program
 
 # A folder's sources include those of its subfolders at any depth, except these, which are built on their own.
-apart := %/main %/fixtures gateway/http gateway/grpc gateway/service gateway/mirror gateway/text tests/sim/paxos
+apart := %/main %/fixtures gateway/http gateway/grpc gateway/service gateway/alerts gateway/mirror gateway/text tests/sim/paxos
 with_subfolders = $(foreach d,$(1),$(d) $(call with_subfolders,$(filter-out $(apart),$(patsubst %/,%,$(filter %/,$(wildcard $(d)/*/))))))
 sources = $(sort $(wildcard $(foreach d,$(call with_subfolders,$(1)),$(d)/*.c $(d)/*.cc)))
 objects = $(patsubst %,$(out)/%.o,$(call sources,$(1)))

@@ -87,9 +87,12 @@ static bool add_version(void *arg, const struct sluice_object *version)
     size_t labels_size = version->labels_size;
     const char *labels = labels_unmarked(version->labels ?: "", &labels_size, &scratch);
     char *memory = malloc(version->content_type_size + labels_size + version->data_size + 1);
-    if (memory != nullptr)
-        memcpy(mempcpy(mempcpy(memory, version->content_type, version->content_type_size), labels, labels_size),
-               version->data, version->data_size);
+    if (memory == nullptr) {
+        self->has_failed = true;
+        return alert_store__no_memory(self->store);
+    }
+    memcpy(mempcpy(mempcpy(memory, version->content_type, version->content_type_size), labels, labels_size),
+           version->data, version->data_size);
     const struct sluice_operation record = {.kind = SLUICE_PUT,
                                             .key = self->target,
                                             .key_size = strlen(self->target),
@@ -101,7 +104,7 @@ static bool add_version(void *arg, const struct sluice_object *version)
                                             .data_size = version->data_size,
                                             .has_object_time = true,
                                             .object_time_ns = version->object_time_ns};
-    if (memory == nullptr || bytes_append(&self->records, &record, sizeof(record)) != SLUICE_OK) {
+    if (bytes_append(&self->records, &record, sizeof(record)) != SLUICE_OK) {
         free(memory);
         self->has_failed = !alert_store__no_memory(self->store);
     }

@@ -24,6 +24,7 @@ struct alert {
     struct episode_reading cause; /* its time is the start */
     uint64_t end;                 /* 0 while it is open */
     uint64_t judged;              /* the version of the last reading that was no news */
+    uint64_t held_at;             /* the time of its newest reading that holds; 0 after a start */
     uint64_t page_ns, keep_ns;    /* when the webhook is called, and the evidence copied */
     uint64_t store_ns;            /* when a write that has failed is repeated */
     uint8_t failures;             /* of the webhook */

@@ -1,7 +1,8 @@
 /* Makes a key's alerts equal to its episodes.
  *
  * 1. An episode continues the alert that it overlaps, even a retracted one, and otherwise gets a new one.
- * 2. It has been paged if any alert that it overlaps has. If not, it pages as soon as its newest reading is news.
+ * 2. It has been paged if that alert has, or any other whose known readings it overlaps. If not, it pages as soon as
+ *    its newest reading is news.
  * 3. The other alerts are retracted, unless retention has removed the readings that raised them. */
 #include <sys/param.h>
 
@@ -18,6 +19,7 @@ constexpr uint64_t FRESH_NS = 60 * NS_PER_S; /* the same for a bulk write, or to
 struct former {
     struct alert *alert;
     uint64_t start, end;
+    uint64_t known_end; /* an open one has no end, but says nothing about readings that have come since */
     enum alert_page page;
 };
 
@@ -121,7 +123,7 @@ static bool continue_one(struct runner *runner, struct subject *subject, struct 
     for (const struct former *each = all; each < all + formers.size / sizeof(*all); each++) {
         if (!overlaps(each, episode))
             continue;
-        page = MAX(page, each->page);
+        page = episode->first.time < each->known_end ? MAX(page, each->page) : page;
         best = !each->alert->is_taken && is_better(each, best) ? each : best;
     }
     struct alert *alert = best != nullptr ? best->alert : record__create(runner, subject, episode->first);
@@ -130,6 +132,7 @@ static bool continue_one(struct runner *runner, struct subject *subject, struct 
     if (best == nullptr)
         evidence__plan(runner, alert);
     alert->is_taken = true;
+    alert->held_at = episode->last.time;
     /* A page that is still due goes with only one part of an episode that has split. */
     page = best == nullptr && page == PAGE_DUE ? PAGE_SENT : page;
     if (page > alert->page) {
@@ -162,8 +165,9 @@ bool settle__episodes(struct runner *runner, struct subject *subject, const stru
     struct bytes formers = {};
     bool good = true;
     for (struct alert *each = subject->alerts; good && each != nullptr; each = each->next) {
-        const struct former former = {each, each->cause.time, each->state == ALERT_OPEN ? UINT64_MAX : each->end,
-                                      each->page};
+        const bool is_open = each->state == ALERT_OPEN;
+        const struct former former = {each, each->cause.time, is_open ? UINT64_MAX : each->end,
+                                      is_open ? MAX(each->held_at, each->cause.time) + 1 : each->end, each->page};
         each->is_taken = false;
         if (former.start <= found->to && (former.start >= found->from || former.end > found->from))
             good =

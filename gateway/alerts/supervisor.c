@@ -145,9 +145,11 @@ static void follow_rules(struct alerts *self)
         size_t i = 0;
         while (i < self->count && strcmp(self->runners[i]->name, name) != 0)
             i++;
-        if (i == self->count && i < ALERT_RULES_MAX)
-            self->count += (self->runners[i] = runner__create(&self->store, name, entry,
-                                                              json_object_get(self->status, name))) != nullptr;
+        struct runner *runner = i == self->count && i < ALERT_RULES_MAX
+                                    ? runner__create(&self->store, name, entry, json_object_get(self->status, name))
+                                    : nullptr;
+        if (runner != nullptr)
+            self->runners[self->count++] = runner;
     }
 }
 

@@ -86,7 +86,8 @@ static bool read_url(const json_t *document, const char *field, const char **out
                        : strncasecmp(url, "https://", 8) == 0 ? url + 8
                                                               : "";
     return value == nullptr ||
-           (strchr("/?#", host[0]) == nullptr && strlen(url) <= URL_BYTES_MAX && strchr(url, ' ') == nullptr) ||
+           (url != nullptr && strchr("/?#", host[0]) == nullptr && strlen(url) <= URL_BYTES_MAX &&
+            strchr(url, ' ') == nullptr) ||
            refuse(error, "%s: expected a URL with http:// or https://, of up to 2,048 bytes and without spaces", field);
 }
 

@@ -238,7 +238,7 @@ class Client:
         response = self.request("POST", _http.path("withdraw", key), query={**query, "backfill": backfill})
         return int(response["withdrawn"])
 
-    def label(self, key: str, labels: Mapping[str, object], *, version: int | None = None) -> int:
+    def label(self, key: str, labels: Mapping[str, str | int | None], *, version: int | None = None) -> int:
         """Changes these labels of a version, by default of the current value; None removes one. Adds no reading and starts no lambda.
         Returns the number of the copy that has the labels."""
         kept = _labels.checked({name: value for name, value in labels.items() if value is not None})

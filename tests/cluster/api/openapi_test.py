@@ -481,6 +481,35 @@ def quotas(port):
     call(port, "PUT", path, 409, b"{}", JSON)
 
 
+def alerts(port):
+    path, body = "/v1/rules/high", b'{"watch": "judged/", "above": 5}'
+    call(port, "GET", path, 404)
+    call(port, "DELETE", path, 404)
+    call(port, "PUT", "/v1/objects/judged/a", 201, b"9")
+    call(port, "PUT", path, 200, body, JSON)
+    for target, good in (path, body), ("/v1/label/judged/a", b'{"set": ["seen=yes"]}'):
+        method = "PUT" if target == path else "POST"
+        call(port, method, target, 200, good, JSON)
+        call(port, method, target, 400, b'{"unknown": 1}', JSON)
+        call(port, method, target, 415, good, ("Content-Type: text/plain",))
+        call(port, method, target, 413, headers=(*JSON, "Content-Length: 99999999999"), seconds=3)
+    call(port, "POST", "/v1/label/judged/none", 404, good, JSON)
+    call(port, "DELETE", "/v1/objects/judged/a", 200)
+    call(port, "POST", "/v1/label/judged/a?version=1", 409, good, JSON)
+    call(port, "PUT", "/v1/pools/judged/bell", 200, b'{"kind": "trigger"}', JSON)
+    call(port, "POST", "/v1/label/judged/bell/a", 405, good, JSON)
+    for target in "/v1/rules", path, "/v1/alerts":
+        call(port, "GET", target, 200)
+        call(port, "GET", target + "?x=1", 400)
+    call(port, "DELETE", path + "?x=1", 400)
+    call(port, "DELETE", path, 200)
+    for number in range(256):
+        Http(port).call("PUT", f"{path}{number}", body, Content_Type="application/json")
+    call(port, "PUT", path, 409, body, JSON)
+    for number in range(256):
+        Http(port).call("DELETE", f"{path}{number}")
+
+
 def inputs(port):
     for kind in "inputs", "expectations":
         path, body = f"/v1/{kind}/team", b'{"every": "1h"}'
@@ -895,7 +924,7 @@ def test_undeclared_fields_are_found_at_any_depth():
 
 def test_the_gateway_gives_every_documented_response_and_no_other():
     with Cluster(nodes=1) as cluster:
-        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, points, mirrors, inputs, progress, quotas, long_targets):
+        for part in (objects, patches, sensors, many, backups, uploads, pools, triggers, holds, removal, reservations, keys, lambdas, graphs, members, service, points, mirrors, inputs, alerts, progress, quotas, long_targets):
             part(cluster.http_port)
         with guarded(cluster) as port:
             refusals(port, cluster.http_port)

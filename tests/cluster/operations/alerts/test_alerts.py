@@ -49,6 +49,16 @@ def test_an_episode_is_one_alert_and_one_page(site, receiver):
     assert len(rule.client.tensor(alert["id"])[:]) == 1
 
 
+def test_each_of_several_episodes_pages_although_the_first_was_still_open(site, receiver):
+    rule = Rule(site, receiver, above=5).add()
+    rule.put("a", 9)
+    receiver.until(1)
+    for value in 0, 9, 0, 9, 0:
+        rule.put("a", value)
+    assert len({each["id"] for each in receiver.until(3)}) == 3
+    assert len(rule.pages_nothing_more(receiver, 9)) == 3
+
+
 @pytest.mark.parametrize(("condition", "values"), [
     ({"below": 5}, [9, 4, b"junk", "4.5", 5]),
     ({"below": 2, "above": 8}, [5, 1, 9, 8.5, 8]),
