@@ -4736,6 +4736,7 @@ components:
         placement: {description: "See Manifest. With `all`, the counters are sums over all nodes.", enum: [auto, leader, spread, all]}
         order: {description: See Manifest., enum: [key, shard, free, latest]}
         conventions: {description: "Only if it is from before 0.6.0. Python then fails the calls whose meaning has changed, until the lambda is uploaded again.", enum: [level-5]}
+        changed_version: {description: The last version that was not identical to the one before it. A lambda with one version lacks it., type: integer}
         first_name: {description: "Only if it was renamed: the name under which its state and parked events are filed. No other lambda can have it.", type: string}
         identity: {description: "Distinguishes the lambda from removed ones of the same name. Upgrades, rollbacks and restores keep it.", type: string}
         nodes:

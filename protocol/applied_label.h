@@ -10,15 +10,20 @@
 
 #define APPLIED_LABEL "sluice/applied"
 
-/* Removes the label from a text as the store returns it, in place. Returns the new size. */
-static inline size_t applied_label_remove(char *labels, size_t size)
+/* Removes a label from a text as the store returns it, in place. Returns the new size. */
+static inline size_t label_remove(char *labels, size_t size, const char *name)
 {
     struct sluice_label label;
-    if (!sluice_labels_find(labels, size, APPLIED_LABEL, &label))
+    if (!sluice_labels_find(labels, size, name, &label))
         return size;
     const size_t start = (size_t)(label.name - labels), end = (size_t)(label.value - labels) + label.value_size + 1;
     memmove(labels + start, labels + end, size - end);
     return size - (end - start);
+}
+
+static inline size_t applied_label_remove(char *labels, size_t size)
+{
+    return label_remove(labels, size, APPLIED_LABEL);
 }
 
 #endif

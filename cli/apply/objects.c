@@ -10,6 +10,7 @@
 #include "cli/apply/record.h"
 #include "cli/apply/trials.h"
 #include "cli/common/folder.h"
+#include "cli/common/rollout.h"
 #include "cli/remote/remote.h"
 #include "core/base/clock.h"
 #include "protocol/applied_label.h"
@@ -166,8 +167,9 @@ static int compare_value(struct remote *remote, const struct site_entry *entry, 
 static json_t *metadata_of(const struct remote_object *object)
 {
     char *labels = cli_must(strdup(object->labels != NULL ? object->labels : ""));
-    json_t *metadata = cli_must(json_pack("{s:s, s:s%}", "content_type", object->type != NULL ? object->type : "",
-                                          "labels", labels, applied_label_remove(labels, strlen(labels))));
+    const size_t size = label_remove(labels, applied_label_remove(labels, strlen(labels)), ROLLOUT_LABEL);
+    json_t *metadata = cli_must(
+        json_pack("{s:s, s:s%}", "content_type", object->type != NULL ? object->type : "", "labels", labels, size));
     free(labels);
     return metadata;
 }
@@ -333,6 +335,12 @@ static int apply_object(struct site *site, struct site_entry *entry)
 {
     struct remote remote = {.common = &site->common};
     struct sluice_labels labels = marked_labels(entry);
+    if (entry->trial != NULL && entry->current != NULL) {
+        char time[CLI_NUMBER_BYTES];
+        const int size = snprintf(time, sizeof(time), "%llu", (unsigned long long)entry->trial->rollout_ns);
+        (void)sluice_labels_add(&labels,
+                                &(struct sluice_label){ROLLOUT_LABEL, strlen(ROLLOUT_LABEL), time, (size_t)size});
+    }
     const struct remote_object metadata = {.type = (char *)site_text(entry->wanted, "content_type"),
                                            .labels = labels.size > 0 ? labels.text : NULL};
     const struct remote_object replaced = {.version = entry->replaced.version, .epoch = entry->replaced.epoch};

@@ -182,10 +182,12 @@ int trials_begin(struct site *site)
     site_focus(site, NULL, "");
     int code = changes ? verdicts_list(site, &lambdas) : CLI_OK;
     const bool with_code = find_models(site, lambdas);
+    uint64_t rollout_ns = 0;
     for (struct site_entry *entry = site->entries; code == CLI_OK && entry < end; entry++) {
         if (entry->trial == NULL)
             continue;
         site_focus(site, entry, "");
+        entry->trial->rollout_ns = rollout_ns = rollout_ns ?: cli_cluster_time(&site->common);
         code = upload(site, entry);
         entry->trial->has_code = with_code;
         entry->trial->is_deferred = with_code && entry->trial->upload.id[0] != '\0' && !is_pinned(site, entry->name);

@@ -7,6 +7,7 @@
 
 struct site_trial {
     struct remote_upload upload; /* without an ID, the object is stored with a plain put */
+    uint64_t rollout_ns;         /* see cli/common/rollout.h */
     bool has_code;               /* a lambda that declares a changed model changes too */
     bool is_deferred;            /* that code has to be uploaded first */
     bool is_announced;           /* the nodes have it as a candidate */

@@ -91,6 +91,8 @@ void cli_read_time(const struct argp_state *state, const char *text, char out[CL
  * to cluster time. */
 void cli_store_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
 void cli_event_time(const struct argp_state *state, const char *text, char out[CLI_TIME_BYTES]);
+/* Now, by the clock of the store; 0: unknown. */
+uint64_t cli_cluster_time(const struct cli_common *common);
 /* Set by cli_store_time, and called by cli_parse. */
 extern void (*cli_shift_times)(const struct cli_common *common);
 /* A decimal number from `low` to `high`; a wrong one ends the process as a usage error. */

@@ -35,8 +35,8 @@ static uint64_t time_member(const json_t *object, const char *name)
 }
 
 /* The highest time that a node reports. A proxy may hide the status: then it is the time of a listing, which
- * needs every shard. 0: unknown. */
-static uint64_t cluster_time(const struct cli_common *common)
+ * needs every shard. */
+uint64_t cli_cluster_time(const struct cli_common *common)
 {
     json_t *json = get_if_allowed(common, "/v1/cluster");
     const json_t *node;
@@ -59,7 +59,7 @@ static uint64_t cluster_time(const struct cli_common *common)
 static void shift_relative_times(const struct cli_common *common)
 {
     const uint64_t asked = clock_realtime_ns();
-    uint64_t now = cluster_time(common);
+    uint64_t now = cli_cluster_time(common);
     const uint64_t answered = clock_realtime_ns();
     /* The status waits for nodes that hang, which could make a write late. A clock that agrees with it is fresher. */
     if (for_write && asked <= now && now <= answered)

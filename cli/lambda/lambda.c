@@ -7,6 +7,7 @@
 #include "cli/lambda/get.h"
 #include "cli/lambda/run.h"
 #include "cli/lambda/state_loss.h"
+#include "cli/lambda/trial/trial.h"
 
 #define SILENCE_SECONDS 45L /* the gateway keeps a silent stream alive every 15 to 20 */
 
@@ -90,12 +91,11 @@ static int lambda_rm(int argc, char **argv)
     return code;
 }
 
-/* --- enable, disable, rollback ----------------------------------------------------------------------------------- */
+/* --- enable, disable --------------------------------------------------------------------------------------------- */
 
 static int act(const struct argp *argp, int argc, char **argv, const char *action, const char *done)
 {
-    const bool rolls_back = strcmp(action, "rollback") == 0;
-    struct lambda self = {.common.timeout_ms = rolls_back ? TRIAL_TIMEOUT_MS : 0, .expected = "NAME"};
+    struct lambda self = {.expected = "NAME"};
     struct bytes path = {0};
     cli_parse(argp, argc, argv, &self);
     cli_lambda_path(&path, self.argument, action);
@@ -103,7 +103,7 @@ static int act(const struct argp *argp, int argc, char **argv, const char *actio
                                    .path = cli_text(&path),
                                    .what = self.argument,
                                    .body = "",
-                                   .repeatable = !rolls_back}; /* to enable twice is to enable once */
+                                   .repeatable = true}; /* to enable twice is to enable once */
     struct http_answer answer = {0};
     int code = http_call(&self.common, &request, &answer);
     json_t *json = code == CLI_OK ? json_loads(cli_text(&answer.body), 0, NULL) : NULL;
@@ -127,18 +127,6 @@ static int lambda_enable(int argc, char **argv)
                                             "Example:\n"
                                             "  sluice lambda enable shapes\n" CLI_EXIT_DOC};
     return act(&argp, argc, argv, "enable", "enabled");
-}
-
-static int lambda_rollback(int argc, char **argv)
-{
-    static const struct argp argp = {.parser = cli_lambda_parse,
-                                     .children = cli_common_child,
-                                     .args_doc = "NAME",
-                                     .doc = "Restores the previous version with its configuration. No events are lost. "
-                                            "A second rollback undoes the first.\v"
-                                            "Example:\n"
-                                            "  sluice lambda rollback shapes\n" CLI_EXIT_DOC};
-    return act(&argp, argc, argv, "rollback", "the version before is back");
 }
 
 static int lambda_disable(int argc, char **argv)
@@ -209,7 +197,9 @@ int cli_lambda(int argc, char **argv)
         {"set", "change some options of a lambda", cli_lambda_set},
         {"config", "change a lambda's configuration", cli_lambda_config},
         {"canary", "inspect, promote or drop a canary", cli_lambda_canary},
-        {"rollback", "restore the previous version", lambda_rollback},
+        {"try", "run new code or a new model over history, and compare", cli_lambda_try},
+        {"promote", "put what was tried into service", cli_lambda_promote},
+        {"rollback", "take the last change of the code or a model back", cli_lambda_rollback},
         {"rm", "remove a lambda", lambda_rm},
         {"enable", "resume a disabled lambda", lambda_enable},
         {"disable", "pause a lambda", lambda_disable},

@@ -71,6 +71,10 @@ void cli_lambda_path(struct bytes *out, const char *name, const char *action);
 void cli_lambda_warn(const struct lambda *self, const json_t *json);
 /* After an upload: waits while the nodes load its models, and warns if they refuse it. */
 void cli_lambda_await_takeover(const struct lambda *self, const char *name, const json_t *response);
+/* The value of --config. */
+json_t *cli_lambda_read_config(const struct argp_state *state, const struct lambda *self, const char *arg);
+/* The file to upload for `argument`, which is packed if it is a folder or has an environment. Returns an exit code. */
+int cli_lambda_read_source(struct lambda *self, struct bytes *file);
 void cli_lambda_read_pin(const struct argp_state *state, struct lambda *self, const char *arg);
 /* Prints the versions that the store has pinned. */
 void cli_lambda_show_pins(const struct lambda *self, const char *name, const json_t *response);

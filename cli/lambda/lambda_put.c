@@ -90,7 +90,7 @@ static const struct help_section sections[] = {
     {"Other options:", NULL},
 };
 
-static json_t *read_config(const struct argp_state *state, const struct lambda *self, const char *arg)
+json_t *cli_lambda_read_config(const struct argp_state *state, const struct lambda *self, const char *arg)
 {
     struct bytes text = {0};
     json_error_t error;
@@ -288,7 +288,7 @@ static error_t parse_put(int key, char *arg, struct argp_state *state)
         return 0;
     case OPTION_CONFIG:
         json_decref(self->config);
-        self->config = read_config(state, self, arg);
+        self->config = cli_lambda_read_config(state, self, arg);
         return 0;
     case OPTION_SIGN:
         self->sign = arg;
@@ -490,6 +490,16 @@ static json_t *kept_environment(const struct lambda *self)
     return environment;
 }
 
+int cli_lambda_read_source(struct lambda *self, struct bytes *file)
+{
+    json_auto_t *environment = kept_environment(self);
+    const char *given = self->environment;
+    self->environment = given ?: json_string_value(environment);
+    const int code = read_source(self, file);
+    self->environment = given;
+    return code;
+}
+
 #define PUT_OPTIONS (sizeof(put_options) / sizeof(put_options[0]))
 
 static void add_table_options(struct argp_option *options)
@@ -549,9 +559,7 @@ int cli_lambda_put(int argc, char **argv)
     struct lambda self = {.common.timeout_ms = TRIAL_TIMEOUT_MS, .expected = "FILE", .given = cli_must(json_object())};
     struct bytes file = {0};
     help_parse(&argp, sections, argc, argv, &self);
-    json_auto_t *environment = kept_environment(&self);
-    self.environment = self.environment ?: json_string_value(environment);
-    int code = read_source(&self, &file);
+    int code = cli_lambda_read_source(&self, &file);
     char *name = choose_name(&self, &file);
     if (code == CLI_OK)
         code = upload(&self, name, &file);
@@ -638,7 +646,7 @@ static error_t parse_configure(int key, char *arg, struct argp_state *state)
         return cli_lambda_parse(key, arg, state);
     if (self->config != NULL)
         argp_error(state, "expected one configuration; got another: %s", arg);
-    self->config = read_config(state, self, arg);
+    self->config = cli_lambda_read_config(state, self, arg);
     return 0;
 }
 

@@ -5,6 +5,7 @@
 
 #include "client/lambda/lambda__.h"
 #include "client/lambda/lambda_status__.h"
+#include "protocol/lambda/files/kept_files.h"
 #include "protocol/lambda/graph/health.h"
 #include "protocol/lambda/graph/stages.h"
 #include "protocol/lambda/options/permissions.h"
@@ -197,6 +198,8 @@ void *lambda__json(const struct gather *gather, const struct map_lambda *lambda)
         return NULL;
     (void)lambda_options_show(&lambda->options, document);
     json_object_set_new(document, "identity", json_sprintf("%llu", (unsigned long long)lambda->identity));
+    json_auto_t *before = lambda->before == NULL ? NULL : json_loads(lambda->before, 0, NULL);
+    json_object_set(document, CHANGED_VERSION, json_object_get(before, CHANGED_VERSION));
     if (lambda->first_name != NULL)
         json_object_set_new(document, FIRST_NAME, json_string(lambda->first_name));
     if (lambda->permissions != NULL)

@@ -21,7 +21,7 @@
 #define LAMBDAS_MAX 256u
 
 /* It names even the default conventions, because a text from below their level has those of the lambda. */
-static char *lambda_text(const struct map *map, const struct map_lambda *lambda)
+static char *lambda_text(const struct map *map, const struct map_lambda *lambda, uint64_t changed_version)
 {
     json_t *before = json_pack("{s:I, s:s, s:s, s:s, s:b, s:s*, s:s*, s:O*}", "version", (json_int_t)lambda->version,
                                "config", lambda->config, "placement", lambda->placement, "isolation", lambda->isolation,
@@ -32,6 +32,8 @@ static char *lambda_text(const struct map *map, const struct map_lambda *lambda)
     (void)json_object_del(before, LAMBDA_DELETES);
     if (good && map->level >= LAMBDA_DELETES_LEVEL) /* a text without it gets deletes */
         good = json_object_set(before, LAMBDA_DELETES, json_boolean(lambda->options.deletes)) == 0;
+    if (good && map->level >= CHANGED_VERSION_LEVEL)
+        good = json_object_set_new(before, CHANGED_VERSION, json_integer((json_int_t)changed_version)) == 0;
     char *text = good ? json_dumps(before, JSON_COMPACT) : NULL;
     json_decref(before);
     return text;
@@ -39,8 +41,8 @@ static char *lambda_text(const struct map *map, const struct map_lambda *lambda)
 
 char *change__lambda_rollback(const struct map *map, const struct map_lambda *old, const struct map_lambda *fresh)
 {
-    if (map->level < KEEPS_ROLLBACK_LEVEL || old->before == NULL || strcmp(old->sha256, fresh->sha256) != 0)
-        return lambda_text(map, old);
+    if (map->level < KEEPS_ROLLBACK_LEVEL || strcmp(old->sha256, fresh->sha256) != 0)
+        return lambda_text(map, old, fresh->version);
     json_error_t old_error = {0}, error = {0};
     json_auto_t *old_config = json_loads(old->config, 0, &old_error), *config = json_loads(fresh->config, 0, &error);
     if ((old_config == NULL && json_error_code(&old_error) <= json_error_out_of_memory) ||
@@ -55,7 +57,8 @@ char *change__lambda_rollback(const struct map *map, const struct map_lambda *ol
                       strcmp(map_lambda_order(old), map_lambda_order(fresh)) == 0 &&
                       (old->watch_count > 0) == (fresh->watch_count > 0) &&
                       permissions_equal(old->permissions, fresh->permissions) && json_equal(old_options, options);
-    return same ? strdup(old->before) : lambda_text(map, old);
+    return same && old->before != NULL ? strdup(old->before)
+                                       : lambda_text(map, old, same ? old->version : fresh->version);
 }
 
 static enum sluice_status lambda_watches(struct map_lambda *lambda, const json_t *list)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/lambda/load/shadow__.h"
 #include "core/lambda/run/copies__.h"
 #include "core/lambda/run/crash__.h"
 #include "core/lambda/run/members__.h"
@@ -253,7 +254,7 @@ enum sluice_status lambda__library_initialize(struct lambda__library *self, cons
 {
     self->initializing = true;
     lambda__running = (struct lambda__running){.library = self, .step = "initialize"};
-    int result = self->initialize(&self->host, config, &self->state);
+    int result = self->initialize(&self->host, lambda__shadow_enter(self, config), &self->state);
     lambda__running.library = NULL;
     self->initializing = false;
     if (result != 0) {
@@ -266,6 +267,7 @@ enum sluice_status lambda__library_initialize(struct lambda__library *self, cons
     }
     self->initialized = true;
     add_declared(self);
+    lambda__shadow_warm_ups(self);
     if (self->watch_count == 0) {
         const char *words = self->words[0] == '\0' ? "nothing would ever run" : self->words;
         snprintf(error, error_size, "initialize registered no watch, and no delta codec: %s", words);

@@ -18,7 +18,7 @@ const button = (label, onclick, props = {}) => h('button', { key: label, onclick
 function overview(lambda, graph, call) {
   const { name, recent, enabled, health } = lambda;
   const toggle = () => act(() => call('POST', enabled ? 'disable' : 'enable').then(() => `${enabled ? 'Disabled' : 'Enabled'} ${name}.`));
-  const rollBack = () => confirm(`Roll back ${name}?`, 'The previous file and configuration become a new version. A second rollback undoes this one.', 'Roll back',
+  const rollBack = () => confirm(`Roll back ${name}?`, 'The previous file and configuration become a new version. Its models stay as they are. A second rollback undoes this one.', 'Roll back',
     () => call('POST', 'rollback').then(({ version }) => `Rolled ${name} back. It now runs as version ${version}.`));
   const tools = [
     graph ? button('Edit its graph', () => act(() => openGraphEditor(graph))) : button('New version', () => act(() => openLambdaUpload(name))),

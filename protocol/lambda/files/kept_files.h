@@ -14,6 +14,9 @@
 #define KEPT_FILES           2U
 #define KEPT_FILE_TYPE_BYTES 64U
 #define KEEPS_ROLLBACK_LEVEL 6U /* an identical upload leaves the rollback as it is, and so needs no copy */
+/* In the map's rollback, and in a status: the last version that was not identical to the one before it. */
+#define CHANGED_VERSION       "changed_version"
+#define CHANGED_VERSION_LEVEL 8U
 
 static inline const char *kept_file_suffix(unsigned index)
 {
