@@ -10,10 +10,11 @@ variables:
   report_at: "06:00"
 
 pools:
-  gate: {shards: 1, retention: {age: 1y}}  # weighings, alerts and reports
+  gate: {shards: 1, retention: {age: 1y}}  # weighings and reports
   gate/cams: {shards: 2, lateness: 2s, retention: {age: 1d, max_bytes: 20GB}}
   bridges: {shards: 1, retention: {count: 10}}
   notices: {shards: 1, retention: {age: 30d}}
+  evidence: {shards: 1, retention: {ttl: 1y}}
 
 cameras:
   gate/cams/front: {source: "${front}"}
@@ -26,9 +27,12 @@ expectations:
   /: {notify: notices/}
 
 lambdas:
-  weigh: {file: weigh.py, wait_for: [gate/cams/], config: {limit_kg: 40000}}
+  weigh: {file: weigh.py, wait_for: [gate/cams/]}
   report: {file: report.py, config: {at: "${report_at}", zone: "${zone}"}}
-  notify: {file: notify.py, network: true, retry_ms: 1h, config: {webhook: "${webhook}"}}
+
+alerts:
+  overweight: {watch: gate/devices/scale, member: kg, above: 40000, keep: {gate/cams/: 5s}, webhook: "${webhook}"}
+  silent: {watch: notices/, member: state, equals: silent, webhook: "${webhook}"}
 
 backups:
   nightly: {to: "${backups}", at: "02:30", time_zone: "${zone}", keep: 4}

@@ -1,8 +1,7 @@
-"""Joins each reading of the scale with the cameras' frames of that instant, and raises an alert above the limit."""
+"""Joins each reading of the scale with the cameras' frames of that instant."""
 
-from sluice_lambda import Context, Object, config, on_key
+from sluice_lambda import Context, Object, on_key
 
-LIMIT_KG = config()["limit_kg"]
 CAMERAS = "gate/cams/"
 FRAME_AGE_MAX_NS = 2 * 10**9  # an older frame shows another vehicle
 
@@ -11,6 +10,5 @@ FRAME_AGE_MAX_NS = 2 * 10**9  # an older frame shows another vehicle
 def weigh(reading: Object, context: Context) -> None:
     kg, time = reading.decode(dict)["kg"], reading.object_time_ns
     frames = {frame.key: frame.version for frame in context.list(CAMERAS, event_time=time) if time - frame.object_time_ns <= FRAME_AGE_MAX_NS}
-    context.put("gate/weighings", {"kg": kg, "frames": frames}, event_time=time)
-    if kg > LIMIT_KG:
-        context.put("gate/alerts", {"message": f"{kg} kg is over the limit of {LIMIT_KG} kg"}, event_time=time)
+    if kg > 0:
+        context.put("gate/weighings", {"kg": kg, "frames": frames}, event_time=time)

@@ -117,6 +117,7 @@ class Gate(contextlib.ExitStack):
         self.wait_for(lambda: self.version("gate/weighings") > before, "there is no weighing")
         weighing = self.store.get("gate/weighings").decode()
         assert weighing["kg"] == kg
+        self.scale.send("scale", json.dumps({"kg": 0, "time": time_ns + 1}))
         for key, version in weighing["frames"].items():
             assert self.store.head(key, event_time=time_ns).version == version
         return set(weighing["frames"])
@@ -140,22 +141,23 @@ class Gate(contextlib.ExitStack):
         self.await_frames(FRONT, TOP)
         self.wait_for(lambda: self.weigh(12000) == {FRONT, TOP}, "a weighing lacks a camera")
         self.weigh(41200)
-        self.await_text("41200 kg")
-        assert self.texts(" kg ") == ["41200 kg is over the limit of 40000 kg"]
+        self.await_text("is 41200, above 40000")
+        assert len(self.texts("overweight")) == 1
+        self.wait_for(lambda: any("end" in each for each in self.store.list_alerts("overweight")), "the episode has no end")
         self.check_backups()
 
     def check_recovery_from_a_kill(self):
-        weights, alerts = self.weights(), self.texts(" kg ")
+        weights, alerts = self.weights(), self.texts("overweight")
         self.site.kill()
         self.scale.send("scale", json.dumps({"kg": 45000}))
         self.site.restart()
         self.await_log("site: running")
-        self.await_log("0 changed, 8 unchanged")
-        self.await_text("45000 kg")
+        self.await_log("0 changed, 10 unchanged")
+        self.await_text("is 45000, above 40000")
         self.await_frames(FRONT, TOP)
         self.check_backups()
         assert self.weights() == [*weights, 45000]
-        assert self.texts(" kg ") == [*alerts, "45000 kg is over the limit of 40000 kg"]
+        assert self.texts("overweight")[:-1] == alerts
 
     def check_the_daily_report(self, margins_s=(5, 20, 60)):
         """Moves the report to a time just ahead. A slow reload can miss that time, and is then repeated with a later one."""
@@ -184,4 +186,4 @@ class Gate(contextlib.ExitStack):
         with self.network():
             self.top.start()
         self.wait_for(lambda: state() == "ok", "its return is not reported")
-        self.await_text(self.store.get(f"notices/{TOP}").decode()["message"])
+        self.wait_for(lambda: self.store.list_alerts("silent", key=f"notices/{TOP}")[0]["state"] == "closed", "its alert stays open")

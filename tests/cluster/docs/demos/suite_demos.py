@@ -174,7 +174,7 @@ def walkers(tmp_path_factory):
 
 def test_the_tutorial_finds_people(detr, walkers, tmp_path):
     found, alert = tutorial_kit.follow(tmp_path, walkers, detr.read_bytes())
-    assert len(found) >= 3 and alert == {"text": f"People at the gate: {len(found)}"}
+    assert len(found) >= 3 and alert["cause"]["value"] == len(found)
     assert all(0 < right - left < bottom - top < 200 for left, top, right, bottom in (each["box"] for each in found))
 
 

@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+import time
 
 import numpy
 import pytest
@@ -129,14 +130,14 @@ def test_the_tutorial_goes_from_a_camera_to_boxes_a_webhook_and_a_clip(tmp_path)
     video.encode(tmp_path / "camera.mp4", "h264-b", frames=100, size="128x96", rate=10, group=10)
     found, alert = tutorial_kit.follow(tmp_path, tmp_path / "camera.mp4", detector(PERSON, 0.5))
     assert found == [{"label": "person", "score": 1, "box": [48, 24, 80, 72]}]
-    assert alert == {"text": "People at the gate: 1"}
+    assert alert["text"] == f"people: the value of people/gate is 1, above 0 {alert['link']}"
 
 
 @pytest.mark.long
 def test_the_alerts_of_the_tutorial_survive_a_webhook_that_is_down_for_a_minute(tmp_path):
     def outage(store):
-        tutorial_kit.wait_for_second_version(store, "alerts/gate")  # a minute after the first
-        assert store.get_lambda("notify")["failures"] > 5
+        time.sleep(60)
+        assert [each["waiting_pages"] for each in store.list_rules()] == [1]
 
     video.encode(tmp_path / "camera.mp4", "h264-b", frames=1500, size="128x96", rate=10, group=10)
     tutorial_kit.follow(tmp_path, tmp_path / "camera.mp4", detector(PERSON, 0.5), outage)

@@ -52,6 +52,6 @@ def test_it_reports_an_unplugged_camera_and_its_return(gate):
 def test_the_command_of_the_containers_runs_it_against_a_cluster(tmp_path):
     program, *arguments = yaml.safe_load((ROOT / "deploy/compose/compose.yaml").read_text())["services"]["site"]["command"]
     assert program == "sluice"
-    with Cluster(nodes=3, sluiced_options=["--lambda-caps", "network=yes"]) as cluster, Gate(tmp_path) as gate:
+    with Cluster(nodes=3) as cluster, Gate(tmp_path) as gate:
         gate.attach(Processes(gate, cluster.url, *arguments), cluster.url)
         gate.check_join_alert_and_backup()

@@ -28,7 +28,6 @@ class Webhook(http.server.BaseHTTPRequestHandler):
 
 
 def wait_for_second_version(store, key):
-    """Unlike Store.wait_for, this allows `notify` to fail."""
     def written():
         assert [each["last_error"] for each in store.list_lambdas() if each["name"] == "detect"] == [None]
         return any(each.version >= 2 for each in store.list(key))
@@ -69,11 +68,11 @@ def follow(folder, footage, model, outage=lambda store: None):
         wait_for_second_version(store, "people/gate")
         wait_for(lambda: list(store.list("alerts/")), PATIENCE_S, "there is no alert")
         outage(store)
-        alerts = [each.decode() for each in store.history("alerts/gate")]
+        (alert,) = store.list_alerts("people")
         webhook.server_activate()
-        for _ in alerts:
-            webhook.handle_request()
-        assert webhook.bodies == alerts
+        webhook.handle_request()
+        assert [each["id"] for each in webhook.bodies] == [alert["id"]]
+        wait_for(lambda: list(store.list(alert["evidence"] + "cams/gate")), PATIENCE_S, "there is no clip")
         subprocess.run(["bash", "-ec", export], cwd=folder, env=environment(url), check=True)
         up.reload()
         assert up.said("\n0 changed") == 1 and up.said("cams/gate: started") == 1
@@ -82,7 +81,7 @@ def follow(folder, footage, model, outage=lambda store: None):
         assert [each.key for each in store.list("") if not each.key.startswith(bounded)] == []
         found = store.get("people/gate", version=1)
         assert store.head(found.labels["frame"], event_time=found.object_time_ns).object_time_ns == found.object_time_ns
-        assert store.get("alerts/gate", version=1).object_time_ns == found.object_time_ns
+        assert int(alert["start_ns"]) == found.object_time_ns
     clip, source = ({hash(each.tobytes()) for each in video.reference(path)} for path in (folder / "gate.mp4", footage))
     assert len(clip) > 1 and clip <= source
     return found.decode(), webhook.bodies[0]

@@ -81,6 +81,7 @@ def test_fields_that_apply_allows(section: str) -> None:
     ("Lambdas", "lambdas", "Manifest", {"file", "environment", "sign"}, {"conventions"}),
     ("Lambda options", "lambdas", "LambdaOptions", set(), set()),
     ("Graphs", "graphs", "Graph", set(), {"identities", "backfilled"}),
+    ("Alerts", "alerts", "Rule", set(), set()),
     ("Mirrors", "mirrors", "MirrorDefinition", set(), set()),
 ])
 def test_fields_that_the_store_takes(heading: str, section: str, schema: str, added: set[str],
