@@ -105,7 +105,13 @@ uint64_t lambda__batch_due(const struct lambda__event *event)
 void lambda__batch_enter(struct lambda__event *event)
 {
     struct lambda__event *oldest = event->item.feed->oldest;
-    if (oldest->state == LAMBDA__WAITING && oldest->wait == LAMBDA__FOR_BATCH && lambda__batch_due(oldest) == 0)
+    const struct lambda_options *options = &event->lambda->options;
+    if (oldest->state != LAMBDA__WAITING)
+        return;
+    /* A join waits for the inputs of the event that fills its batch, so it must learn of that event. */
+    if (oldest->wait == LAMBDA__FOR_JOIN
+            ? options->batch_ms != 0 && count_from(oldest, options->batch + 1) == options->batch
+            : oldest->wait == LAMBDA__FOR_BATCH && lambda__batch_due(oldest) == 0)
         lambda__event_reconsider(oldest);
 }
 

@@ -211,13 +211,14 @@ on_prefix(f"{name}/raw")(lambda event, context: context.put(f"{name}/sensors/sca
 
 
 @pytest.mark.deep
-def test_a_join_behind_a_stage_waits_for_a_full_batch(store):
+@pytest.mark.parametrize("pause_s", [0.1, 0.3], ids=["full within the lateness", "full after it"])
+def test_a_join_behind_a_stage_waits_for_a_full_batch(store, pause_s):
     site = Site(store, "500ms")
     stage = site.install("stage", source=STAGE, wait_for=[])
     site.client.put(f"{site.name}/raw", b"")
     wait_status(store, stage, lambda now: now.get("outputs"))
     name = site.install(source=SLOW, batch=4, batch_ms=10000)
-    with Feeder(store, [site.camera], 0.1):
+    with Feeder(store, [site.camera], pause_s):
         wait_status(store, name, lambda now: now["effects"] >= 3)
         assert {size for size, _ in names(store, f"{site.name}/out/")} == {"4"}
     for each in name, stage:
