@@ -3684,7 +3684,7 @@ components:
       properties:
         name: {type: string}
         rule: {$ref: "#/components/schemas/Rule"}
-        hides_webhook: {const: true, description: "The rule has one, which only an admin of all keys sees."}
+        hides_webhook: {type: boolean, description: "The rule has one, which only an admin of all keys sees."}
         state: {enum: [starting, catching_up, live]}
         keys: {type: integer, description: That it watches.}
         waiting_pages: {type: integer, description: That the webhook has failed to take.}

@@ -77,7 +77,7 @@ def test_the_manuals_examples_read_frames_and_keep_ten_seconds_around_each_alert
     times = sorted(each.object_time_ns for each in frames)
     put_frames(store, "cams/gate", frames[:50])
     for row in 35, 45:
-        store.put("alerts/gate", "person", event_time=times[row])
+        store.put("moved/gate", "person", event_time=times[row])
     wait_for(lambda: store.get_lambda("keep")["runs"] >= 4, what="the timers do not run")
     put_frames(store, "cams/gate", frames[50:])
     for row in 35, 45:
