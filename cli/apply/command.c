@@ -273,8 +273,7 @@ static void read_arguments(struct site *self, int argc, char **argv)
         .children = cli_common_child,
         .args_doc = "FILE",
         .doc = "Creates or updates the quotas, pools, objects, lambdas, graphs, mirrors, expectations and alerts that "
-               "a YAML "
-               "file declares. It "
+               "a YAML file declares. It "
                "checks the whole file first, and removes nothing without --prune: it only disables a lambda or graph "
                "that the file no longer has. The default timeout is 60 "
                "seconds for each request.\v"

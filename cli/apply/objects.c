@@ -140,12 +140,6 @@ static int read_object(struct site *site, struct site_entry *entry)
     return code;
 }
 
-/* The request has reported its failure. */
-static int exit_code(const struct remote *remote, int error)
-{
-    return error == 0 ? CLI_OK : remote->down ? CLI_UNAVAILABLE : CLI_ERROR;
-}
-
 /* The store keeps no digest, so this reads the value up to its first difference. Returns an errno value. */
 static int compare_value(struct remote *remote, const struct site_entry *entry, const struct local_value *value,
                          const struct remote_object *object, bool *same)
@@ -167,7 +161,7 @@ static int compare_value(struct remote *remote, const struct site_entry *entry, 
 static json_t *metadata_of(const struct remote_object *object)
 {
     char *labels = cli_must(strdup(object->labels != NULL ? object->labels : ""));
-    const size_t size = label_remove(labels, applied_label_remove(labels, strlen(labels)), ROLLOUT_LABEL);
+    const size_t size = rollout_labels_remove(labels);
     json_t *metadata = cli_must(
         json_pack("{s:s, s:s%}", "content_type", object->type != NULL ? object->type : "", "labels", labels, size));
     free(labels);
@@ -269,7 +263,7 @@ int site_inspect_leftover_object(struct site *site, struct site_entry *entry)
     entry->current = error == 0 ? cli_must(json_string(tag)) : NULL;
     entry->stays = is_as_applied(site, entry, &object) ? NULL : "it stays, because it was edited since it was applied";
     remote_object_free(&object);
-    return exit_code(&remote, error == ENOENT || error == ESTALE ? 0 : error);
+    return remote_exit_code(&remote, error == ENOENT || error == ESTALE ? 0 : error);
 }
 
 static int plan_object(struct site *site, struct site_entry *entry)
@@ -301,7 +295,7 @@ static int plan_object(struct site *site, struct site_entry *entry)
                          "warning: it was deleted or has expired since it was applied; this creates it again");
     remote_object_free(&object);
     close_value(&value);
-    return exit_code(&remote, error == ENOENT || error == ESTALE ? 0 : error);
+    return remote_exit_code(&remote, error == ENOENT || error == ESTALE ? 0 : error);
 }
 
 int site_upload_object(struct site *site, struct site_entry *entry)
@@ -312,9 +306,10 @@ int site_upload_object(struct site *site, struct site_entry *entry)
     struct local_value value;
     int code = open_value(site, entry, &value);
     while (code == CLI_OK && upload->offset < value.size)
-        code = exit_code(&remote, remote_upload_part(&remote, &write, upload,
-                                                     value.fd < 0 ? entry->content.data + upload->offset : NULL,
-                                                     value.fd, MIN(value.size - upload->offset, REMOTE_PLAIN_BYTES)));
+        code = remote_exit_code(&remote,
+                                remote_upload_part(&remote, &write, upload,
+                                                   value.fd < 0 ? entry->content.data + upload->offset : NULL, value.fd,
+                                                   MIN(value.size - upload->offset, REMOTE_PLAIN_BYTES)));
     close_value(&value);
     return code;
 }
@@ -335,12 +330,8 @@ static int apply_object(struct site *site, struct site_entry *entry)
 {
     struct remote remote = {.common = &site->common};
     struct sluice_labels labels = marked_labels(entry);
-    if (entry->trial != NULL && entry->current != NULL) {
-        char time[CLI_NUMBER_BYTES];
-        const int size = snprintf(time, sizeof(time), "%llu", (unsigned long long)entry->trial->rollout_ns);
-        (void)sluice_labels_add(&labels,
-                                &(struct sluice_label){ROLLOUT_LABEL, strlen(ROLLOUT_LABEL), time, (size_t)size});
-    }
+    if (entry->trial != NULL && entry->current != NULL)
+        rollout_label_add(&labels, entry->trial->rollout_ns);
     const struct remote_object metadata = {.type = (char *)site_text(entry->wanted, "content_type"),
                                            .labels = labels.size > 0 ? labels.text : NULL};
     const struct remote_object replaced = {.version = entry->replaced.version, .epoch = entry->replaced.epoch};
@@ -359,7 +350,7 @@ static int apply_object(struct site *site, struct site_entry *entry)
     else if (error == ENOENT && is_uploaded)
         code = site_error(NULL, NULL, "its upload has expired");
     else if (error != 0)
-        code = exit_code(&remote, error);
+        code = remote_exit_code(&remote, error);
     if (code == CLI_OK)
         entry->written = version_text(&written);
     trials_end(site, entry, code == CLI_UNAVAILABLE);

@@ -26,6 +26,12 @@ struct remote {
     void *arg;
 };
 
+/* For a command. The request has reported its failure. */
+static inline int remote_exit_code(const struct remote *self, int error)
+{
+    return error == 0 ? CLI_OK : self->down ? CLI_UNAVAILABLE : CLI_ERROR;
+}
+
 /* One version's metadata. It owns its strings; all zero is "no object". */
 struct remote_object {
     uint64_t version, epoch, size, time_ns, event_ns;

@@ -80,7 +80,7 @@ static int put_bytes(struct trial *self, const json_t *key, const char *type, co
     const int error = remote_put(&self->remote, &write, data, size, &written);
     self->started_ns = self->started_ns ?: written.time_ns;
     remote_object_free(&written);
-    return trial_exit_code(&self->remote, error);
+    return remote_exit_code(&self->remote, error);
 }
 
 int trial_put_plan(struct trial *self, const json_t *plan)
@@ -108,7 +108,7 @@ static int put_model(struct trial *self, const char *key, const char *path)
                                       (uint64_t)about.st_size, &written);
     remote_object_free(&written);
     (void)close(fd);
-    return trial_exit_code(&self->remote, error);
+    return remote_exit_code(&self->remote, error);
 }
 
 int trial_put_candidates(struct trial *self)
@@ -140,5 +140,5 @@ int trial_download(struct remote *remote, const char *key, uint64_t version, str
     if (error == ENOENT || error == ESTALE)
         cli_complain(remote->common, "%s is missing", key);
     remote_object_free(&object);
-    return trial_exit_code(remote, error);
+    return remote_exit_code(remote, error);
 }

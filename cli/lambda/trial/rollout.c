@@ -6,9 +6,7 @@
 #include "api/sluice_labels.h"
 #include "cli/common/rollout.h"
 #include "cli/lambda/trial/trial.h"
-#include "cli/lambda/upload.h"
 #include "core/base/clock.h"
-#include "protocol/applied_label.h"
 #include "protocol/lambda/files/kept_files.h"
 #include "protocol/map/takeover.h"
 
@@ -65,12 +63,9 @@ static int put_model(struct rollout *self, const char *key, const char *from_key
 {
     struct sluice_labels labels = {};
     struct remote_object written = {};
-    char time[CLI_NUMBER_BYTES];
     char *kept = cli_must(strdup(labelled->labels ?: ""));
-    const int size = snprintf(time, sizeof(time), "%llu", (unsigned long long)self->time_ns);
-    (void)sluice_labels_read(kept, label_remove(kept, applied_label_remove(kept, strlen(kept)), ROLLOUT_LABEL),
-                             &labels);
-    (void)sluice_labels_add(&labels, &(struct sluice_label){ROLLOUT_LABEL, strlen(ROLLOUT_LABEL), time, (size_t)size});
+    (void)sluice_labels_read(kept, rollout_labels_remove(kept), &labels);
+    rollout_label_add(&labels, self->time_ns);
     const struct remote_object facts = {.type = from->type, .encoding = from->encoding, .labels = labels.text};
     const int error =
         remote_copy(&self->remote, &(struct remote_write){.key = key, .facts = &facts}, from_key, from, &written);
@@ -84,7 +79,7 @@ static int put_model(struct rollout *self, const char *key, const char *from_key
     *version = written.version;
     remote_object_free(&written);
     free(kept);
-    return trial_exit_code(&self->remote, error);
+    return remote_exit_code(&self->remote, error);
 }
 
 static void say(const struct rollout *self, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -121,7 +116,7 @@ static int read_plan(struct rollout *self, json_t **plan)
     remote_object_free(&object);
     const int code = error == 0        ? trial_download(&self->remote, json_string_value(key), 0, &text)
                      : error == ENOENT ? CLI_OK
-                                       : trial_exit_code(&self->remote, error);
+                                       : remote_exit_code(&self->remote, error);
     *plan = json_loads(cli_text(&text), 0, nullptr);
     bytes_free(&text);
     const char *why = json_object_get(*plan, "report") == nullptr ? "has no finished trial"
@@ -143,17 +138,10 @@ static int promote_code(struct rollout *self, const json_t *plan)
     if (!json_is_true(json_object_get(plan, "code")))
         return json_object_size(manifest) == 0 ? CLI_OK : change_code(self, "PATCH", nullptr, manifest);
     json_auto_t *key = cli_must(json_sprintf(TRIAL_CODE, command->argument));
-    struct bytes file = {}, signature = {};
+    struct bytes file = {};
     int code = trial_download(&self->remote, json_string_value(key), 0, &file);
     json_object_set_new(manifest, "name", json_string(command->argument));
-    if (code == CLI_OK && command->sign != nullptr) {
-        code = !cli_lambda_sign_file(&command->common, command->sign, command->argument, &file, &signature);
-        json_object_set_new(manifest, "signature", json_string(cli_text(&signature)));
-    }
-    code = code
-               ?: cli_lambda_upload(&command->common, &(struct http_request){.what = command->argument}, manifest,
-                                    &file, &self->response);
-    bytes_free(&signature);
+    code = code ?: trial_upload(command, command->argument, manifest, &file, &self->response);
     bytes_free(&file);
     return code;
 }
@@ -163,7 +151,7 @@ static int promote_model(struct rollout *self, const char *key, const char *trie
     struct remote_object tried = {}, stored = {};
     uint64_t version = 0;
     (void)remote_stat(&self->remote, key, 0, 0, &stored);
-    int code = trial_exit_code(&self->remote, remote_stat(&self->remote, tried_key, 0, 0, &tried));
+    int code = remote_exit_code(&self->remote, remote_stat(&self->remote, tried_key, 0, 0, &tried));
     code = code ?: put_model(self, key, tried_key, &tried, &stored, &version);
     if (code == CLI_OK)
         say(self, "the tried model is in service, as version %llu of %s", (unsigned long long)version, key);
@@ -234,14 +222,18 @@ static bool find_change(struct rollout *self, struct model *model, uint64_t code
     return remote_stat(&self->remote, model->key, 0, model->current.version - 1, &model->previous) != ENOENT;
 }
 
+static bool came_with(const struct model *model, const struct model *last)
+{
+    return model == last || (last->rollout_ns != 0 && model->rollout_ns == last->rollout_ns);
+}
+
 static int take_back(struct rollout *self, const struct model *models, size_t count, uint64_t code_ns)
 {
     const struct model *last = nullptr;
     for (const struct model *each = models; each < models + count; each++)
         last = last == nullptr || each->current.time_ns > last->current.time_ns ? each : last;
     for (const struct model *each = models; each < models + count; each++) {
-        if (each->previous.version == 0 &&
-            (each == last || (last->rollout_ns != 0 && each->rollout_ns == last->rollout_ns))) {
+        if (each->previous.version == 0 && came_with(each, last)) {
             cli_complain(&self->command.common,
                          "its last change is the model %s, whose previous version is not stored; put that again, or "
                          "roll the code back with --code",
@@ -257,7 +249,7 @@ static int take_back(struct rollout *self, const struct model *models, size_t co
         say(self, "the version before is back");
     for (const struct model *each = models; code == CLI_OK && each < models + count; each++) {
         uint64_t version;
-        if (each != last && (last->rollout_ns == 0 || each->rollout_ns != last->rollout_ns))
+        if (!came_with(each, last))
             continue;
         code = put_model(self, each->key, each->key, &each->previous, &each->previous, &version);
         if (code == CLI_OK)

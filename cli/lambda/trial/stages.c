@@ -8,6 +8,7 @@
 #include "cli/lambda/upload.h"
 #include "core/base/clock.h"
 #include "core/base/crc.h"
+#include "protocol/lambda/backfill/lambda_pins.h"
 #include "protocol/lambda/graph/stages.h"
 #include "protocol/lambda/timer_head.h"
 #include "protocol/lambda/trial.h"
@@ -18,7 +19,6 @@ constexpr unsigned POLL_US = 100000;
 constexpr unsigned POLLS_PER_LOG = 50;
 constexpr uint64_t QUIET_NS = 300 * NS_PER_MS;
 constexpr uint64_t CLOCK_LEAD_NS = 3600 * NS_PER_S; /* of a reading's event time over its commit */
-constexpr size_t PINS_MAX = 8;
 
 static volatile sig_atomic_t is_interrupted;
 
@@ -207,7 +207,7 @@ static json_t *pins_of(struct trial *self, const json_t *status)
     json_object_foreach(keys, key, value)
     {
         struct remote_object model = {};
-        if (json_object_size(pins) < PINS_MAX && remote_stat(&self->remote, key, 0, 0, &model) == 0)
+        if (json_object_size(pins) < LAMBDA_PINS_MAX && remote_stat(&self->remote, key, 0, 0, &model) == 0)
             json_object_set_new(pins, key, json_string("latest"));
         remote_object_free(&model);
     }
@@ -260,24 +260,29 @@ static json_t *manifest_of(struct trial *self, const json_t *status, const char 
     return manifest;
 }
 
+int trial_upload(const struct lambda *command, const char *what, json_t *manifest, struct bytes *file, json_t **out)
+{
+    struct bytes signature = {};
+    const bool good = command->sign == nullptr || cli_lambda_sign_file(&command->common, command->sign,
+                                                                       trial_text(manifest, "name"), file, &signature);
+    if (good && command->sign != nullptr)
+        json_object_set_new(manifest, "signature", json_string(cli_text(&signature)));
+    bytes_free(&signature);
+    return good ? cli_lambda_upload(&command->common, &(struct http_request){.what = what}, manifest, file, out)
+                : CLI_ERROR;
+}
+
 static int upload_copy(struct trial *self, const json_t *status, const char *name, uint64_t fan_in_ns)
 {
     const struct lambda *command = &self->command;
     const bool is_new = command->argument != nullptr && strcmp(trial_text(status, "name"), command->name) == 0;
     json_auto_t *manifest = manifest_of(self, status, name, fan_in_ns), *response = nullptr;
     json_auto_t *key = cli_must(json_sprintf("_sluice/lambdas/%s", trial_text(status, "name")));
-    struct bytes stored = {}, signature = {}, *file = is_new ? &self->code : &stored;
+    struct bytes stored = {}, *file = is_new ? &self->code : &stored;
     int code = is_new ? CLI_OK
                       : trial_download(&self->remote, json_string_value(key), (uint64_t)trial_number(status, "version"),
                                        &stored);
-    if (code == CLI_OK && command->sign != nullptr) {
-        code = cli_lambda_sign_file(&command->common, command->sign, name, file, &signature) ? CLI_OK : CLI_ERROR;
-        json_object_set_new(manifest, "signature", json_string(cli_text(&signature)));
-    }
-    code = code
-               ?: cli_lambda_upload(&command->common, &(struct http_request){.what = trial_text(status, "name")},
-                                    manifest, file, &response);
-    bytes_free(&signature);
+    code = code ?: trial_upload(command, trial_text(status, "name"), manifest, file, &response);
     bytes_free(&stored);
     return code;
 }
@@ -398,6 +403,19 @@ int trial_run_stages(struct trial *self, const json_t *first)
     return code ?: removed;
 }
 
+static int call_copy(const struct cli_common *common, const char *method, const char *name, const char *action)
+{
+    struct bytes path = {};
+    struct http_answer answer = {};
+    cli_lambda_path(&path, name, action);
+    struct http_request request = {
+        .method = method, .path = cli_text(&path), .body = action != nullptr ? "" : nullptr, .repeatable = true};
+    const int code = http_call(common, &request, &answer);
+    http_answer_free(&answer);
+    bytes_free(&path);
+    return code;
+}
+
 int trial_remove_copies(const struct cli_common *common, const char *name)
 {
     json_auto_t *response = nullptr, *results = cli_must(json_sprintf(TRIAL_RESULTS, name));
@@ -407,19 +425,9 @@ int trial_remove_copies(const struct cli_common *common, const char *name)
         const json_t *each = json_array_get(lambdas, i);
         if (strcmp(results_of_copy(each), json_string_value(results)) != 0)
             continue;
-        /* Parked events would outlast it. */
-        for (size_t step = trial_number(each, "parked") > 0 ? 0 : 1; code == CLI_OK && step < 2; step++) {
-            struct bytes path = {};
-            struct http_answer answer = {};
-            cli_lambda_path(&path, trial_text(each, "name"), step == 0 ? "skip" : nullptr);
-            struct http_request request = {.method = step == 0 ? "POST" : "DELETE",
-                                           .path = cli_text(&path),
-                                           .body = step == 0 ? "" : nullptr,
-                                           .repeatable = true};
-            code = http_call(common, &request, &answer);
-            http_answer_free(&answer);
-            bytes_free(&path);
-        }
+        if (trial_number(each, "parked") > 0) /* they would outlast it */
+            code = call_copy(common, "POST", trial_text(each, "name"), "skip");
+        code = code ?: call_copy(common, "DELETE", trial_text(each, "name"), nullptr);
     }
     return code;
 }

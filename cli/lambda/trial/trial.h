@@ -37,11 +37,6 @@ static inline json_int_t trial_number(const json_t *object, const char *member)
     return json_integer_value(json_object_get(object, member));
 }
 
-static inline int trial_exit_code(const struct remote *remote, int error)
-{
-    return error == 0 ? CLI_OK : remote->down ? CLI_UNAVAILABLE : CLI_ERROR;
-}
-
 /* --- pool.c --- */
 
 /* The pool that holds the key, of the list in `pools`. */
@@ -65,6 +60,8 @@ json_t *trial_resources(const json_t *status);
 int trial_survey(struct trial *self, const json_t *first, struct bytes *selector);
 /* Runs a copy of the lambda, and then of each stage that its results reach. Adds "stages" to the report. */
 int trial_run_stages(struct trial *self, const json_t *first);
+/* Uploads the file under the manifest's name, signed if the command has a key. Messages speak of `what`. */
+int trial_upload(const struct lambda *command, const char *what, json_t *manifest, struct bytes *file, json_t **out);
 /* Removes the copies that any trial of this lambda has left. */
 int trial_remove_copies(const struct cli_common *common, const char *name);
 
